@@ -4,6 +4,7 @@ package brief
 import (
 	"bytes"
 	"encoding/json"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -70,16 +71,44 @@ func Call(target string, arguments []state.Value) string {
 	return target + "(" + Arguments(arguments) + ")"
 }
 
-// Label is the same without the target, for places with little room: the middle of long arguments is left out.
+// Label is the same without the target, for places with little room: long records are called after their name or id, and the middle of other long
+// arguments is left out.
 func Label(arguments []state.Value) string {
 	var texts []string
 	for i := range arguments {
-		texts = append(texts, Middle(Arguments(arguments[i:i+1]), maxLabel))
+		texts = append(texts, Middle(named(&arguments[i]), maxLabel))
 	}
 	for len(texts) > 0 && texts[len(texts)-1] == "" {
 		texts = texts[:len(texts)-1]
 	}
 	return strings.Join(texts, ", ")
+}
+
+// naming are the fields that say best which record is meant, the best first. Each finds the field with its value in the text of a dict or an object.
+var naming = []*regexp.Regexp{field(`name`), field(`title`), field(`id`), field(`path|file|url|key`), field(`\w+_(?:name|id)`)}
+
+func field(names string) *regexp.Regexp {
+	return regexp.MustCompile(`(?:^\{|^\w+\(|, )((?:"(?:` + names + `)": |(?:` + names + `)=)(?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[\w.-]+))(?:, |[})]$)`)
+}
+
+// maxRecord is how many bytes of a record are searched for its name.
+const maxRecord = 1000
+
+// named is the text of an argument. Of a record that is too long for a label, it is only the field that names it.
+func named(v *state.Value) string {
+	text := Arguments([]state.Value{*v})
+	if utf8.RuneCountInString(text) <= maxLabel || text[0] == '"' || text[0] == '[' {
+		return text
+	}
+	w := writer{most: maxRecord}
+	w.value(v)
+	record := w.String()
+	for _, pattern := range naming {
+		if found := pattern.FindStringSubmatch(record); found != nil {
+			return found[1] + ", …"
+		}
+	}
+	return text
 }
 
 // Middle shortens a text to so many characters. It leaves out the middle, because paths that differ do so at their end.

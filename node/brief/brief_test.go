@@ -47,3 +47,19 @@ func TestLabel(t *testing.T) {
 		t.Errorf("%s, not %s", got, want)
 	}
 }
+
+func TestLongRecordsAreCalledAfterTheirName(t *testing.T) {
+	t.Parallel()
+	long := `"notes","` + strings.Repeat("x", 200) + `"`
+	for data, want := range map[string]string{
+		`{"type":"dict","items":["id",7,` + long + `,"name","Ann \"A\""]}`:               `"name": "Ann \"A\"", …`,
+		`{"type":"dict","items":[` + long + `,"order_id",7]}`:                            `"order_id": 7, …`,
+		`{"type":"dict","items":["name","Ann","age",7]}`:                                 `{"name": "Ann", "age": 7}`,
+		`{"type":"ref","index":0,"text":"Store(region='north-west', id=19, open=True)"}`: `id=19, …`,
+		`{"type":"dict","items":["filename","a",` + long + `]}`:                          `{"filename…` + strings.Repeat("x", 28) + `…`,
+	} {
+		if got := Label([]state.Value{{Data: []byte(data)}}); got != want {
+			t.Errorf("%s: %s, not %s", data, got, want)
+		}
+	}
+}

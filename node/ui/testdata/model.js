@@ -16,6 +16,14 @@ for (let i = 2; i < 10; i++) steps[i] = { module: i % 2 ? "a" : "b", target: "fe
 alike.merge({ run: { createdAt: 1000 }, steps });
 assert.equal(new Set(alike.rows().map((row) => row.item.key)).size, 3);
 
+const differing = (...calls) => { // the rows of equal steps begin with the argument in which they differ
+  const model = new Model();
+  model.merge({ run: { createdAt: 0 }, steps: { 1: steps[1], ...Object.fromEntries(calls.map((given, i) => [i + 2, { ...steps[2], arguments: given }])) } });
+  return model.rows()[1].item.steps.map((step) => step.differs);
+};
+assert.deepEqual(differing('"db", 10', '"db", 11', '"db", 12', '"db", 1'), ["…, 10", "…, 11", "…, 12", "…, 1"]);
+assert.deepEqual(differing("10, 1", "11, 1", "12, 1", undefined), ["10, 1", "11, 1", "12, 1", undefined]);
+
 const slow = new Model(); // only what still goes on can take too long
 const usually = (ms) => { slow.usual = { "m/load": { medianMs: ms } }; };
 slow.merge({ run: { createdAt: 0 }, steps: { 1: { module: "m", target: "load", attempts: [attempt(1, 1000, null)] } } });

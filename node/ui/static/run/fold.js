@@ -1,3 +1,13 @@
+/** How long the arguments are with which all calls begin, as text. A row shows those that follow, in which it differs from the others. */
+function common(calls) {
+  let same = calls[0];
+  for (const call of calls) {
+    while (!call.startsWith(same)) same = same.slice(0, -1);
+  }
+  const end = same.lastIndexOf(", ");
+  return end < 0 ? 0 : end + 2;
+}
+
 /** Equal steps under one parent, as one row. */
 export class Fold {
   constructor(parent, { module, name }) {
@@ -14,6 +24,8 @@ export class Fold {
       counts[s.state] = (counts[s.state] ?? 0) + 1;
       if (s.retried) retried++;
     }
+    const same = common(this.steps.map((s) => s.given ?? ""));
+    for (const s of this.steps) s.differs = same ? `…, ${s.given.slice(same)}` : s.given;
     this.counts = counts;
     this.retried = retried;
     this.state = ["waiting", "failed", "abandoned", "running", "queued", "cancelled"].find((state) => counts[state]) ?? "completed";

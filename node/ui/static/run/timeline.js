@@ -146,7 +146,7 @@ function remark(item) {
   if (!item.steps) {
     if (item.last.silentSince) return `out of contact since ${new Date(item.last.silentSince).toLocaleTimeString([], { hour12: false })}`;
     if (item.state === "queued" && item.last.reason) return item.last.reason;
-    return [item.given && visible(item.given), item.items && times([item]), (item.retried || item.last.by) && `attempt ${item.attempts.length}`].filter(Boolean).join(" · ");
+    return [item.given && visible(item.differs ?? item.given), item.items && times([item]), (item.retried || item.last.by) && `attempt ${item.attempts.length}`].filter(Boolean).join(" · ");
   }
   const { counts, retried } = item;
   const parts = ["waiting", "failed", "abandoned", "cancelled", "running", "queued"].filter((s) => counts[s]).map((s) => `${counts[s]} ${s}`);
