@@ -76,6 +76,7 @@ func (n nodes) List(ctx context.Context) client.Nodes {
 	for i := range out.Nodes {
 		out.Nodes[i].Past = past(view.Member(out.Nodes[i].ID), out.Nodes[i], time.Now())
 	}
+	out.Drains = api.Drains(n.store.View())
 	out.Nodes = withResources(view, withSilence(view, out.Nodes))
 	slices.SortFunc(out.Nodes, func(x, y client.Node) int {
 		return cmp.Or(strings.Compare(x.Name, y.Name), strings.Compare(x.ID, y.ID))
@@ -119,7 +120,7 @@ func withResources(view *state.View, nodes []client.Node) []client.Node {
 	for i := range nodes {
 		for s := range view.SessionsByNode(nodes[i].ID) {
 			if s.State != state.SessionLost {
-				nodes[i].Resources, nodes[i].Provides, nodes[i].Draining = api.ResourcesOf(s, stock), s.Provides, s.State == state.SessionDraining
+				nodes[i].Resources, nodes[i].Provides, nodes[i].Draining = api.ResourcesOf(s, stock), s.Provides, s.State == state.SessionDraining && !s.Drained
 			}
 		}
 	}

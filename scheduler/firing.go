@@ -311,7 +311,7 @@ func (f *firing) stillLacks(c state.Class) bool {
 	c.Code = f.CodeFor(c.Workspace, c.Module)
 	for s := range f.SessionsByWorkspace(c.Workspace) {
 		for _, t := range s.Targets {
-			if s.State == state.SessionOpen && t.Class(c.Workspace) == c {
+			if s.Stays() && t.Class(c.Workspace) == c {
 				c.Requires = t.Requires.Text()
 				return unmet(&f.View, c) != ""
 			}
@@ -326,7 +326,7 @@ func (f *firing) hasNewCode(e *state.Execution) bool {
 		return true
 	}
 	for s := range f.SessionsByWorkspace(e.Workspace) {
-		if s.State == state.SessionOpen && s.FilesOf(e.Class()) == e.Files {
+		if s.Stays() && s.FilesOf(e.Class()) == e.Files {
 			return false
 		}
 	}

@@ -89,6 +89,7 @@ var kinds = []struct {
 	{64, "write_stream", func() Request { return &WriteStream{} }},             // streams.go
 	{65, "merge_chunks", func() Request { return &MergeChunks{} }},             // chunks.go
 	{66, "label_run", func() Request { return &LabelRun{} }},                   // labels.go
+	{67, "drain_node", func() Request { return &DrainNode{} }},                 // drains.go
 }
 
 // Name of a request, for logs.

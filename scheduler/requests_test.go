@@ -107,6 +107,7 @@ func samples() []Request {
 		&WriteStream{Session: "S", Execution: "R:1:1", Index: 1, First: 2, Items: []state.Value{value}, Ending: &state.Ending{Reason: "errored", Error: &state.Error{Type: "E", Message: "m"}}},
 		&MergeChunks{Stream: "R:2_0", First: 1, Next: 3, BlobKey: "ab", RefsKey: "cd", Size: 4},
 		&LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
+		&DrainNode{Node: "n", Back: true},
 	}
 }
 

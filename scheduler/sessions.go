@@ -67,9 +67,9 @@ func (r *OpenSession) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	d.Put(&state.Session{
+	d.putOpen(state.Session{
 		ID: r.Session, Workspace: w.ID, Node: r.Node, NodeName: r.NodeName, Boot: r.Boot, Slots: r.Slots,
-		Targets: r.Targets, State: state.SessionOpen, OpenedAt: d.now, Provides: withNode(r.Provides, r.NodeName), Accepts: r.Accepts, Schema: r.Schema, Resources: r.Resources,
+		Targets: r.Targets, OpenedAt: d.now, Provides: withNode(r.Provides, r.NodeName), Accepts: r.Accepts, Schema: r.Schema, Resources: r.Resources,
 		Lease: d.Setting(state.SettingShortLease, ShortLease),
 	})
 	return Answer{WorkspaceID: w.ID}, nil
@@ -111,11 +111,13 @@ func (r *UpdateSession) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeFenced, "session %s was lost", r.Session)
 	}
 	s := *old
-	s.Targets, s.State = r.Targets, state.SessionOpen
+	s.Targets = r.Targets
 	if r.Draining {
-		s.State = state.SessionDraining
+		s.State, s.Drained = state.SessionDraining, false
+		d.Put(&s)
+	} else {
+		d.putOpen(s)
 	}
-	d.Put(&s)
 	return Answer{}, nil
 }
 

@@ -12,7 +12,7 @@ import (
 // tagged opens a session with tags and makes it ready; tags are written as people write them.
 func (r *rig) tagged(id, provides, accepts string) {
 	r.Helper()
-	answer := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8,
+	answer := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8, Schema: state.Introduced.Supports(),
 		Targets:  []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}, {Module: "m", Name: "task", Type: state.TypeTask}},
 		Provides: tagsOf(provides), Accepts: tagsOf(accepts)})
 	r.ready(id, answer.WorkspaceID)

@@ -56,7 +56,7 @@ func onlyThere(requires string) string {
 }
 
 // lastSession is the draining session that still takes an execution, nil if there is none. No other session can run the execution, and the node waits for
-// its caller. The node does not wait for a durable caller that can go on elsewhere, unless only this node may run the call.
+// its caller. A node that stops does not wait for a durable caller that can go on elsewhere, unless only this node may run the call.
 func lastSession(v *state.View, e *state.Execution) *state.Session {
 	caller, class := callerOf(v, e), e.Class()
 	if caller == nil || caller.Result != nil && !writesStreams(v, caller) {
@@ -66,7 +66,7 @@ func lastSession(v *state.View, e *state.Execution) *state.Session {
 	if s == nil || s.State != state.SessionDraining || !s.Serves(class) || !fits(s, state.ParseRequires(e.Requires)) || len(lacks(s, class)) > 0 || NoSession(v, class) == "" {
 		return nil
 	}
-	if node, _ := callersNode(e.Requires); node == "" && v.Step(caller.ID().StepID()).Durable && !streamed(v, caller) && lastSession(v, caller) == nil {
+	if node, _ := callersNode(e.Requires); node == "" && !s.Drained && v.Step(caller.ID().StepID()).Durable && !streamed(v, caller) && lastSession(v, caller) == nil {
 		return nil
 	}
 	return s
@@ -169,13 +169,14 @@ func noSession(v *state.View, c state.Class, node string) string {
 	required := state.ParseRequires(c.Requires)
 	unfit := func(s *state.Session) bool { return !fits(s, required) }
 	fitting := slices.DeleteFunc(slices.Clone(serving), unfit)
+	able := slices.DeleteFunc(slices.Clone(stopping), func(s *state.Session) bool { return unfit(s) || len(lacks(s, c)) > 0 })
 	switch {
-	case len(fitting) > 0:
+	case len(fitting) > 0 && (len(able) == 0 || tooSmall(fitting, c, what) == ""):
 		return tooSmall(fitting, c, what)
 	case len(serving) == 0 && len(stopping) > 0:
-		return "the only nodes that serve " + what + " are being stopped"
-	case len(slices.DeleteFunc(stopping, unfit)) > 0:
-		return "the only nodes that can run " + what + " are being stopped"
+		return "the only nodes that serve " + what + " " + leaving(stopping)
+	case len(able) > 0:
+		return "the only nodes that can run " + what + " " + leaving(able)
 	case len(serving) == 0 && c.Code != "" && known:
 		return what + " is not in version " + versionText(v, c)
 	case len(serving) == 0 && c.Code != "":

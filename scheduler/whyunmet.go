@@ -31,7 +31,7 @@ func Unmet(v *state.View, workspace, code string) (reasons []string) {
 func unmet(v *state.View, c state.Class) string {
 	var serving []*state.Session
 	for s := range v.SessionsByWorkspace(c.Workspace) {
-		if s.State == state.SessionOpen && s.Serves(c) {
+		if s.Stays() && s.Serves(c) {
 			serving = append(serving, s)
 		}
 	}

@@ -174,6 +174,9 @@ func machineCommands() []command {
 	return []command{
 		{name: "nodes", lists: true, short: "List the nodes of the mesh, and how many losses it survives", make: func() options { return &nodesOptions{} }},
 		{name: "nodes inspect", args: "NODE", short: "Show a node: its state, what it has, and what it serves", min: 1, max: 1, make: func() options { return &oneOptions{&nodesOptions{all: true}} }},
+		{name: "nodes drain", args: "NODE", short: "Keep new work away from a node, for example before maintenance", long: nodesDrainHelp, min: 1, max: 1,
+			make: func() options { return &nodesDrainOptions{} }},
+		{name: "nodes back", args: "NODE", short: "Let a drained node take work again", min: 1, max: 1, make: func() options { return &nodesBackOptions{} }},
 		{name: "nodes remove", args: "NODE", short: "Take a node out of the mesh for good, dead or alive", long: nodesRemoveHelp, min: 1, max: 1,
 			make: func() options { return &nodesRemoveOptions{} }},
 		{name: "nodes lost", args: "NODE", short: "Say that the machine of a node is off, so that nothing waits for it", long: nodesLostHelp,

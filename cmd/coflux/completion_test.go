@@ -22,7 +22,7 @@ func TestCompletion(t *testing.T) {
 	for line, want := range map[string]string{
 		"ru":                          "run runs",
 		"runs re":                     "result rerun",
-		"nodes ":                      "inspect remove lost lease list",
+		"nodes ":                      "inspect drain back remove lost lease list",
 		"help runs can":               "cancel",
 		"completion ":                 "bash zsh fish",
 		"--host x:1 runs c":           "cancel",

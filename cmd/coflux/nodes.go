@@ -65,6 +65,9 @@ func (o *nodesOptions) run(ctx context.Context, a *app, _ []string) error {
 		case n.Draining:
 			state += ", stopping"
 		}
+		if _, drained := doc.Value.Drains[n.Name]; drained {
+			state += ", drained"
+		}
 		if n.SilentSince != nil {
 			state += ", " + outOfContact(*n.SilentSince)
 			silent = append(silent, n.Name)
@@ -112,8 +115,15 @@ func (o *nodesOptions) run(ctx context.Context, a *app, _ []string) error {
 	return nil
 }
 
-// printStanding says which nodes are being removed, and how many losses the mesh survives.
+// printStanding says which nodes are drained or being removed, and how many losses the mesh survives.
 func (a *app) printStanding(doc client.Nodes) {
+	for _, name := range slices.Sorted(maps.Keys(doc.Drains)) {
+		d, by := doc.Drains[name], ""
+		if d.By != "" {
+			by = " by " + d.By
+		}
+		a.note("\n%s", printable(fmt.Sprintf("%s was drained%s at %s. %s 'coflux nodes back %s' lets it take work again.", name, by, time.UnixMilli(d.At).Format(time.DateTime), busyText(d), name)))
+	}
 	for _, n := range doc.Nodes {
 		if n.Leaving != "" {
 			a.note("\n%s is being removed, waiting: %s", n.Name, n.Leaving)
@@ -194,7 +204,6 @@ func slotsText(n client.Node) string {
 	return fmt.Sprintf("%d/%d", *n.Used, *n.Slots)
 }
 
-// resourcesText says how much of each resource is in use.
 // machineText is how busy a machine is, with all that runs on it.
 func machineText(m *client.MachineUse) string {
 	if m == nil || len(m.CPU) == 0 {
@@ -203,6 +212,7 @@ func machineText(m *client.MachineUse) string {
 	return fmt.Sprintf("processor %d%%, memory %s/%s, disk %s/%s", m.CPU[len(m.CPU)-1], sizeText(float64(m.MemoryUsed)), sizeText(float64(m.MemoryTotal)), sizeText(float64(m.DiskUsed)), sizeText(float64(m.DiskTotal)))
 }
 
+// resourcesText says how much of each resource is in use.
 func resourcesText(n client.Node) string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(n.Resources)) {

@@ -106,6 +106,15 @@ func goldenRows() []Row {
 	}
 }
 
+// laterRows follow goldenRows. They may need schema 2.
+func laterRows() []Row {
+	return []Row{
+		&Setting{Name: "schema", Value: 2, Release: "0.1.0"},
+		&Drain{Name: "beta", At: 1, By: "ann"},
+		&Session{ID: "S8", State: SessionDraining, Drained: true},
+	}
+}
+
 func golden(t *testing.T, name, now string) string {
 	t.Helper()
 	path := filepath.Join("testdata", name)
@@ -128,7 +137,7 @@ func TestGoldenRows(t *testing.T) {
 	t.Parallel()
 	var now strings.Builder
 	tables := map[Table]bool{TableMeta: true} // written by Apply alone
-	for _, r := range goldenRows() {
+	for _, r := range append(goldenRows(), laterRows()...) {
 		body, err := encode(r)
 		if err != nil {
 			t.Fatal(err)
@@ -141,7 +150,7 @@ func TestGoldenRows(t *testing.T) {
 			t.Errorf("no golden row of %v", s.number)
 		}
 	}
-	rows := goldenRows()
+	rows := append(goldenRows(), laterRows()...)
 	for i, line := range strings.Split(strings.TrimSpace(golden(t, "rows.golden", now.String())), "\n") {
 		body, _ := hex.DecodeString(strings.Fields(line)[2])
 		r, err := Effect{Table: rows[i].table(), Row: body}.row()
@@ -176,6 +185,7 @@ func TestGoldenLogReplaysToTheSameDigest(t *testing.T) {
 		return nil
 	})
 	write(1_700_000_000_001, func(*Tx) error { return nil })
+	write(1_700_000_000_002, put(laterRows()...))
 	replay := New()
 	for _, line := range strings.Split(strings.TrimSpace(golden(t, "log.golden", now.String())), "\n") {
 		f := strings.Fields(line)

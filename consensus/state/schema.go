@@ -20,6 +20,9 @@ var Introduced = Formats{
 	{Schema: 2, Release: "0.1.0", What: "a label", Request: "submit_run", Field: "Labels"},
 	{Schema: 2, Release: "0.1.0", What: "a label", Request: "put_schedule", Field: "Plan.Labels"},
 	{Schema: 2, Release: "0.1.0", What: "a label", Request: "label_run"},
+	{Schema: 2, Release: "0.1.0", What: "draining a node", Request: "drain_node"},
+	{Schema: 2, Release: "0.1.0", What: "draining a node", Table: TableDrains},
+	{Schema: 2, Release: "0.1.0", What: "draining a node", Table: TableSessions, Field: "Drained"},
 }
 
 // Format is something that nodes write into the log or send to each other, and that older ones do not understand.

@@ -76,6 +76,13 @@ type Session struct {
 	SilentSince int64 `codec:"ss,omitempty"`
 	// Resources are what it has for executions that need some.
 	Resources Amounts `codec:"rs,omitempty"`
+	// Drained says that it drains only because a person has drained its machine. Its agent does not know of that, and goes on.
+	Drained bool `codec:"dr,omitempty"`
+}
+
+// Stays tells whether the session is open, or would be if its machine were not drained.
+func (s *Session) Stays() bool {
+	return s.State == SessionOpen || s.State == SessionDraining && s.Drained
 }
 
 func (*Session) table() Table  { return TableSessions }

@@ -46,6 +46,7 @@ const (
 	TableCheckpoints  Table = 36
 	TableStreams      Table = 37
 	TableChunks       Table = 38
+	TableDrains       Table = 39
 )
 
 // spec describes one table: its number, its name, an empty row, and its indexes beside "id", the one by the rows' own keys.
@@ -180,6 +181,7 @@ var specs = []spec{
 	{TableChunks, "chunks", func() Row { return &Chunk{} }, []index{
 		by("full", func(c *Chunk) (string, bool) { return c.key(), c.Part > 0 && c.Part%MergedChunks == 0 }),
 	}, 0},
+	{TableDrains, "drains", func() Row { return &Drain{} }, nil, 0},
 }
 
 // maxIndexes is how many indexes a table has at most, "id" among them.

@@ -274,6 +274,10 @@ type (
 	loseNodeBody struct {
 		Node string `json:"node"` // its id or name
 	}
+	drainNodeBody struct {
+		Node string `json:"node"`           // its id or name
+		Back bool   `json:"back,omitempty"` // end the drain
+	}
 	joinTokenBody struct {
 		Uses int `json:"uses,omitempty"` // how many machines may join with it; default 10
 		TTL  int `json:"ttl,omitempty"`  // seconds until it expires; default 3600

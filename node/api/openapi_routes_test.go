@@ -138,6 +138,7 @@ var chapters = []chapter{
 		{route: "POST /api/create_join_token", takes: joinTokenBody{}, gives: client.JoinToken{}},
 		{route: "POST /api/remove_node", takes: removeNodeBody{}, gives: client.Removal{}},
 		{route: "POST /api/lose_node", takes: loseNodeBody{}},
+		{route: "POST /api/drain_node", takes: drainNodeBody{}},
 		{route: "POST /api/set_lease", takes: leaseBody{}},
 		{route: "POST /api/resume", takes: struct{}{}},
 		{route: "GET /api/backup", query: backupQuery{}, gives: content("application/zstd")},

@@ -13,7 +13,7 @@ var shared = map[string]string{
 	"GET /api/audit":        "likewise, for those who look after it",
 	"POST /api/remove_node": "nodes belong to the whole mesh", "POST /api/create_join_token": "likewise", "POST /api/rotate_secret": "likewise",
 	"POST /api/resume": "the whole mesh starts again", "POST /api/rotate_epoch": "does nothing", "POST /api/rotate_logs": "does nothing",
-	"POST /api/lose_node": "nodes belong to the whole mesh", "POST /api/set_lease": "of the whole mesh",
+	"POST /api/lose_node": "nodes belong to the whole mesh", "POST /api/drain_node": "likewise", "POST /api/set_lease": "of the whole mesh",
 	"GET /api/worker":        "is attached to the project that it names: TestWorkerConnects",
 	"POST /api/hold_blobs":   "a blob belongs to those who know the hash of its content",
 	"GET /blobs/{key...}":    "likewise",

@@ -43,6 +43,7 @@ var routes = []route{
 	{"POST", "/api/worker_died", permWorker, (*Server).workerDied, "say that a worker has died with all that it ran"},
 	{"POST", "/api/resume", permOperates, (*Server).resume, "let work start again in a mesh that was recovered or restored"},
 	{"POST", "/api/lose_node", permOperates, (*Server).loseNode, "say that the machine of a node that is out of contact is off, so that nothing waits for it"},
+	{"POST", "/api/drain_node", permOperates, (*Server).drainNode, "keep new work away from a node or worker, or let it take work again"},
 	{"POST", "/api/set_lease", permAdmins, (*Server).setLease, "change how long work may be out of contact before it is given up"},
 	{"POST", "/api/create_workspace", permSubmit, (*Server).createWorkspace, "create a workspace"},
 	{"POST", "/api/update_workspace", permOperate, (*Server).updateWorkspace, "rename a workspace, or change what it is based on"},

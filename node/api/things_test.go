@@ -275,6 +275,7 @@ var notAccepted = map[string]string{
 	"GET /api/worker":            "for WebSockets: TestWorkerConnects",
 	"GET /api/audit":             "there is no log",
 	"POST /api/lose_node":        "the node is in contact",
+	"POST /api/drain_node":       "the nodes are of an older version",
 	"POST /api/rotate_epoch":     "needs the super token",
 	"POST /api/rotate_logs":      "likewise",
 }

@@ -26,6 +26,26 @@ type Nodes struct {
 	Nodes    []Node `json:"nodes"`
 	// Faults are what is wrong with machines and their network while the mesh still works.
 	Faults []Fault `json:"faults,omitempty"`
+	// Drains are the nodes and workers that take no new work because a person has said so, by name.
+	Drains map[string]Drain `json:"drains,omitempty"`
+}
+
+// NameOf gives the name of the node with an id. Any other text is taken for a name.
+func (n Nodes) NameOf(node string) string {
+	for _, one := range n.Nodes {
+		if one.ID == node {
+			return one.Name
+		}
+	}
+	return node
+}
+
+// Drain says who keeps new work away from a node or worker, and how far that is.
+type Drain struct {
+	At int64  `json:"at"` // ms
+	By string `json:"by,omitempty"`
+	// Busy is how many executions still run there. Durable ones that only wait do not count, because they go on elsewhere when the node stops.
+	Busy int `json:"busy"`
 }
 
 // Fault is something wrong with a node, as some node sees it.
@@ -118,6 +138,11 @@ func (c *Client) Nodes(ctx context.Context) (Document[Nodes], error) {
 // LoseNode states that the machine of a node, which is out of contact, is off.
 func (c *Client) LoseNode(ctx context.Context, node string) error {
 	return c.change(ctx, "/api/lose_node", map[string]any{"node": node}, nil)
+}
+
+// DrainNode keeps new work away from a node or worker, named by its id or name. With back, it takes work again.
+func (c *Client) DrainNode(ctx context.Context, node string, back bool) error {
+	return c.change(ctx, "/api/drain_node", map[string]any{"node": node, "back": back}, nil)
 }
 
 // SetLease changes how long work may be out of contact, unless its task says otherwise.

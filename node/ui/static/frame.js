@@ -50,8 +50,10 @@ function Mesh({ mesh }) {
   if (!mesh) return null;
   const nodes = mesh.nodes.filter((n) => n.role !== "other mesh");
   const away = nodes.filter((n) => n.state !== "alive");
+  const drained = Object.keys(mesh.drains ?? {});
   const [word, kind] = lostSince.value !== null ? ["no contact", "bad"] : !mesh.quorum ? ["no majority", "bad"] : away.length ? [`${away[0].name} is ${away[0].state}`, "bad"]
-    : mesh.paused ? ["paused", "wait"] : nodes.length === 1 ? ["no spare", "quiet"] : mesh.survives ? ["healthy", "good"] : ["no spare", "wait"];
+    : mesh.paused ? ["paused", "wait"] : drained.length ? [drained.length > 1 ? `${drained.length} drained` : `${drained[0]} is drained`, "wait"]
+    : nodes.length === 1 ? ["no spare", "quiet"] : mesh.survives ? ["healthy", "good"] : ["no spare", "wait"];
   const slots = nodes.reduce((n, { slots }) => n + (slots ?? 0), 0);
   const used = nodes.reduce((n, { used }) => n + (used ?? 0), 0);
   const cells = nodes.length <= 6 && nodes.every((n) => (n.slots ?? 0) <= 24)

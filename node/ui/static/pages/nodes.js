@@ -24,9 +24,9 @@ export function Nodes({ workspace }) {
     <${Standing} mesh=${mesh} />
     ${mesh.insecure && html`<p class="problem">Insecure: every machine that reaches this node can run any command on it. <a href="docs/security">How to change that</a></p>`}
     ${(mesh.faults ?? []).map((f) => html`<p class="wait" key=${f.text}>For ${duration(now.value - f.since)}: ${f.text}.</p>`)}
-    <div class="nodes">${mesh.nodes.filter((node) => all || !node.past).map((node) => html`<${Node} key=${node.id} node=${node} leads=${node.id === mesh.leader} running=${running.filter((e) => e.node === node.name)} />`)}</div>
+    <div class="nodes">${mesh.nodes.filter((node) => all || !node.past).map((node) => html`<${Node} key=${node.id} node=${node} leads=${node.id === mesh.leader} drain=${mesh.drains?.[node.name]} running=${running.filter((e) => e.node === node.name)} />`)}</div>
     ${past > 0 && !all && html`<p><button onClick=${() => setAll(true)}>${count(past, "more node")}, away for more than a day</button></p>`}
-    ${workers.length > 0 && html`<h2>Workers</h2><div class="nodes">${workers.map((w, i) => html`<${Worker} key=${w.node + i} worker=${w} running=${running.filter((e) => e.node === w.node)} />`)}</div>`}
+    ${workers.length > 0 && html`<h2>Workers</h2><div class="nodes">${workers.map((w, i) => html`<${Worker} key=${w.node + i} worker=${w} drain=${mesh.drains?.[w.node]} running=${running.filter((e) => e.node === w.node)} />`)}</div>`}
   </div>`;
 }
 
@@ -65,7 +65,7 @@ function Resources({ all }) {
   return parts.length > 0 && html`<p class="quiet" title="in use by tasks that need it">Reserved: ${parts.join(" · ")}</p>`;
 }
 
-function Node({ node, leads, running }) {
+function Node({ node, leads, drain, running }) {
   const away = node.state !== "alive";
   return html`<section class="card node">
     <header><i class=${`state ${away ? "failed" : "completed"}`} title=${node.state}></i><b>${node.name}</b>
@@ -81,6 +81,7 @@ function Node({ node, leads, running }) {
     ${node.silentSince && html`<${Silence} node=${node} />`}
     ${node.hidden && html`<p class="quiet">It serves a workspace that you may not see.</p>`}
     <${Modules} all=${node.modules} />
+    ${node.role !== "other mesh" && !node.leaving && html`<${Drain} name=${node.name} drain=${drain} />`}
     <footer class="quiet"><span>${node.http}</span><span>${node.version}</span></footer>
   </section>`;
 }
@@ -113,11 +114,24 @@ function Silence({ node }) {
   return html`<p class="wait">Out of contact for ${duration(now.value - node.silentSince)}. <button disabled=${lack !== ""} title=${lack} onClick=${lost}>The machine is off</button> <span class="problem">${problem}</span></p>`;
 }
 
-function Worker({ worker, running }) {
+/** Keeps new work away from a machine, and lets it come back. */
+function Drain({ name, drain }) {
+  const [problem, setProblem] = useState("");
+  const lack = useLack("operate");
+  const change = () => post("/api/drain_node", { node: name, back: Boolean(drain) }).then(() => setProblem(""), (error) => setProblem(sentence(error)));
+  const said = drain && `Drained${drain.by ? ` by ${drain.by}` : ""} ${duration(Math.max(0, now.value - drain.at))} ago: it takes no new work. ${drain.busy ? `It is still busy with ${count(drain.busy, "execution")}.` : "Nothing runs there."}`;
+  return html`${said && html`<p class="wait">${said}</p>`}
+    <p><button disabled=${lack !== ""} aria-label=${drain ? `Back: ${name} takes work again` : `Drain ${name}`} onClick=${change}
+      title=${lack || `coflux nodes ${drain ? "back" : "drain"} ${name}`}>${drain ? "Back" : "Drain"}</button></p>
+    ${problem && html`<p class="problem" role="alert">${problem}</p>`}`;
+}
+
+function Worker({ worker, drain, running }) {
   return html`<section class="card node">
-    <header><i class=${`state ${worker.connected ? "completed" : "failed"}`}></i><b>${worker.node}</b> <span class="quiet">${worker.workerState ?? (worker.connected ? "worker" : "out of contact")}</span></header>
+    <header><i class=${`state ${worker.connected ? "completed" : "failed"}`}></i><b>${worker.node}</b> <span class="quiet">${(drain ? null : worker.workerState) ?? (worker.connected ? "worker" : "out of contact")}</span></header>
     <${Slots} slots=${worker.concurrency} used=${worker.executing} running=${running} />
     <${Resources} all=${worker.resources} />
     <ul>${Object.entries(worker.targets).map(([name, targets]) => html`<li key=${name}>${name} <span class="quiet">${count(targets.length, "target")}</span></li>`)}</ul>
+    <${Drain} name=${worker.node} drain=${drain} />
   </section>`;
 }

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const nodesDrainHelp = `The node finishes what it runs and takes no new work, except for calls of its running work that no other node can run. It still votes and
+answers clients. The drain lasts through restarts, until 'coflux nodes back'. A worker can be drained in the same way.
+
+Durable workflows that only wait do not count as running, because they go on elsewhere when the node stops.`
+
+// nodesDrainOptions keep new work away from a node.
+type nodesDrainOptions struct{ wait bool }
+
+func (o *nodesDrainOptions) AddFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.wait, "wait", false, "wait until nothing runs there any more")
+}
+
+func (o *nodesDrainOptions) run(ctx context.Context, a *app, args []string) error {
+	c, err := a.client()
+	if err != nil {
+		return err
+	}
+	if err := c.DrainNode(ctx, args[0], false); err != nil {
+		return fmt.Errorf("failed to drain node %s: %w", args[0], err)
+	}
+	for said := -1; ; {
+		doc, err := c.Nodes(ctx)
+		if err != nil {
+			return fmt.Errorf("node %s is drained, but what runs there is not known: %w", args[0], err)
+		}
+		name := doc.Value.NameOf(args[0])
+		drain, drained := doc.Value.Drains[name]
+		if !drained {
+			return fmt.Errorf("somebody has ended the drain of %s", name)
+		}
+		if drain.Busy != said {
+			a.note("%s takes no new work until 'coflux nodes back %s'. %s", printable(name), printable(name), busyText(drain))
+		}
+		if said = drain.Busy; said == 0 || !o.wait {
+			if a.json() {
+				return a.printJSONValue(drain)
+			}
+			return nil
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func busyText(d client.Drain) string {
+	if d.Busy == 0 {
+		return "Nothing runs there."
+	}
+	return "It is still busy with " + count(d.Busy, "execution") + "."
+}
+
+// nodesBackOptions end a drain.
+type nodesBackOptions struct{}
+
+func (o *nodesBackOptions) AddFlags(*pflag.FlagSet) {}
+
+func (o *nodesBackOptions) run(ctx context.Context, a *app, args []string) error {
+	c, err := a.client()
+	if err != nil {
+		return err
+	}
+	if err := c.DrainNode(ctx, args[0], true); err != nil {
+		return fmt.Errorf("failed to end the drain of node %s: %w", args[0], err)
+	}
+	if a.json() {
+		return a.printJSONValue(map[string]string{"back": args[0]})
+	}
+	a.note("%s is not drained any more.", printable(args[0]))
+	return nil
+}

@@ -1,0 +1,34 @@
+package e2e
+
+import "testing"
+
+// TestMaintenance drains the only node on the page, starts it again, and brings it back.
+func TestMaintenance(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	chromium(t)
+	m := newMesh(t)
+	m.write("labelled.py", labelled)
+	n := m.add("--repo", "labelled")
+	m.ready()
+	page := openTab(t, "http://"+n.host()+"/#/nodes")
+	press := func(text string) {
+		page.shows(text)
+		page.eval(`[...document.querySelectorAll(".node button")].find((b) => b.textContent === "` + text + `").click()`)
+	}
+	press("Drain")
+	page.shows("it takes no new work. Nothing runs there.", n.name+" is drained")
+	run := submitted(n, "labelled/invoice", "1")
+	n.stopped()
+	n.start()
+	m.ready()
+	n.said("alive, drained", "nodes")
+	n.said("are drained: 'coflux nodes back "+n.name+"'", "why", run)
+	press("Back")
+	if got := m.value(n, run); got != "1" {
+		t.Errorf("the run gave %s", got)
+	}
+	n.said(`"busy": ?0`, "nodes", "drain", n.name, "--wait", "-o", "json")
+	n.said("", "nodes", "back", n.name)
+	n.said("^R", "submit", "labelled/invoice", "2")
+}

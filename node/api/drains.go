@@ -1,0 +1,36 @@
+package api
+
+import (
+	"net/http"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// drainNode keeps new work away from a node or worker, or lets it take work again.
+func (s *Server) drainNode(w http.ResponseWriter, r *http.Request) error {
+	b, err := readBody(w, r)
+	if err != nil {
+		return err
+	}
+	request := &scheduler.DrainNode{Node: b.required("node", plainText, maxName)}
+	b.into("back", &request.Back)
+	if err := b.err(); err != nil {
+		return err
+	}
+	if _, err := s.decideFor(w, r, request); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// Drains describes what is drained, by name.
+func Drains(v *state.View) map[string]client.Drain {
+	all, why := map[string]client.Drain{}, scheduler.NewWhy(v)
+	for row := range v.Drains() {
+		all[row.Name] = client.Drain{At: row.At, By: row.By, Busy: why.Busy(row.Name)}
+	}
+	return all
+}

@@ -1,0 +1,74 @@
+package scheduler
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+func TestADrainedNodeTakesNoNewWorkUntilItIsBack(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.tagged("S1", "", "")
+	w := r.store.View().Session("S1").Workspace
+	r.refused(CodeNotFound, &DrainNode{Node: "S9"})
+	r.ok(&DrainNode{Node: "S1"})
+	r.ok(&DrainNode{Node: "S1"})
+	run := r.ok(submitRun(w, r.now)).ExecutionID
+	waits := func(when string) {
+		t.Helper()
+		if got := r.where(run); !strings.Contains(got, "are drained: 'coflux nodes back S1'") {
+			t.Fatalf("%s: %q", when, got)
+		}
+	}
+	waits("at first")
+	targets := r.store.View().Session("S1").Targets
+	r.ok(&UpdateSession{Session: "S1", Targets: targets})
+	waits("after new code")
+	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: 2, Targets: targets})
+	r.ready("S2", w)
+	waits("after a restart")
+	r.ok(&DrainNode{Node: "S1", Back: true})
+	if got := r.where(run); got != "S2" {
+		t.Errorf("when it is back: %q", got)
+	}
+}
+
+func TestBackDoesNotOpenANodeThatStops(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.tagged("S1", "", "")
+	r.ok(&DrainNode{Node: "S1"})
+	r.drains("S1")
+	r.ok(&DrainNode{Node: "S1", Back: true})
+	if s := r.store.View().Session("S1"); s.State != state.SessionDraining {
+		t.Errorf("the session is in state %d", s.State)
+	}
+}
+
+// The agent of a drained node does not move durable workflows, so these have to get their calls. They do not count as busy while they wait.
+func TestADrainedNodeFinishesItsRuns(t *testing.T) {
+	t.Parallel()
+	for _, durable := range []bool{false, true} {
+		r := newRig(t)
+		r.tagged("S1", "", "")
+		request := submitRun(r.store.View().Session("S1").Workspace, r.now)
+		request.Durable = durable
+		root := r.ok(request).ExecutionID
+		r.ok(&DrainNode{Node: "S1"})
+		first := r.ok(call("S1", root, 1)).ExecutionID
+		r.tagged("S2", "", "")
+		other := call("S1", root, 2)
+		other.Arguments = []state.Value{{Data: []byte("2")}}
+		second := r.ok(other).ExecutionID
+		if a, b := r.where(first), r.where(second); a != "S1" || b != "S2" {
+			t.Errorf("durable %v: alone, its call is on %q, and beside another node on %q", durable, a, b)
+		}
+		r.ok(valueOf("S1", first, "1"))
+		r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{second}})
+		if got := NewWhy(r.store.View()).Busy("S1"); (got == 0) != durable {
+			t.Errorf("durable %v: it is busy with %d", durable, got)
+		}
+	}
+}
