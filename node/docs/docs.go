@@ -13,6 +13,7 @@ import (
 	"github.com/yuin/goldmark"
 	"github.com/yuin/goldmark/ast"
 	"github.com/yuin/goldmark/extension"
+	cells "github.com/yuin/goldmark/extension/ast"
 	"github.com/yuin/goldmark/parser"
 	"github.com/yuin/goldmark/text"
 )
@@ -29,7 +30,7 @@ type part struct {
 	Pages []link
 }
 
-type link struct{ Name, Title string }
+type link struct{ Name, Title, summary string }
 
 // page is one document as HTML. Name is its file without .md.
 type page struct {
@@ -38,6 +39,7 @@ type page struct {
 	Headings       []link // those of the second level
 	Parts          []part
 	Previous, Next *link
+	Search         answer // on the page of a search, which has no body
 }
 
 // It has the look of the node's page, whose style it uses.
@@ -53,10 +55,12 @@ var layout = template.Must(template.New("page").Parse(`<!doctype html>
 <link rel="stylesheet" href="docs.css">
 </head>
 <body class="docs">
-<header><a class="brand" href="../">Coflux</a> <a href="./">Documentation</a> <a class="menu" href="#contents">Contents</a></header>
-<main><article>{{.Body}}</article>
+<header><a class="brand" href="../">Coflux</a> <a class="home" href="./">Documentation</a>
+<form role="search" action="./search"><input type="search" name="q" value="{{.Search.Query}}" placeholder="Search" aria-label="Search the documentation"></form>
+<a class="menu" href="#contents">Contents</a></header>
+<main>{{if .Body}}<article>{{.Body}}</article>
 <p class="turn">{{with .Previous}}<a rel="prev" href="./{{.Name}}">← {{.Title}}</a>{{end}}
-{{with .Next}}<a rel="next" href="./{{.Name}}">{{.Title}} →</a>{{end}}</p></main>
+{{with .Next}}<a rel="next" href="./{{.Name}}">{{.Title}} →</a>{{end}}</p>{{else}}{{template "search" .Search}}{{end}}</main>
 <nav id="contents" aria-label="Documentation">{{range .Parts}}
 <h2>{{.Title}}</h2>
 <ul>{{range .Pages}}
@@ -66,10 +70,18 @@ var layout = template.Must(template.New("page").Parse(`<!doctype html>
 </nav>
 </body>
 </html>
-`))
+{{define "search"}}<article><h1>Search</h1>
+<p class="quiet">{{if not .Query}}Type a few words, the name of an option or the text of an error into the field above.
+{{- else if not .Results}}Nothing was found for “{{.Query}}”. Try another word, or look at the <a href="./">table of contents</a>.
+{{- else}}{{if .Corrected}}Nothing was found for “{{.Query}}”. {{end}}{{.Total}} {{if eq .Total 1}}section has{{else}}sections have{{end}}
+{{- if .Partial}} only some of the words of{{end}} “{{or .Corrected .Query}}”.{{if gt .Total (len .Results)}} These are the best {{len .Results}}.{{end}}{{end}}</p>
+{{with .Results}}<ol class="results">{{range .}}
+<li><a href="{{.Address}}">{{.Page}}{{with .Heading}} › {{.}}{{end}}</a>
+<p>{{range .Excerpt}}{{if .Marked}}<mark>{{.Text}}</mark>{{else}}{{.Text}}{{end}}{{end}}</p></li>{{end}}
+</ol>{{end}}</article>{{end}}`))
 
-// Handler serves the table of contents at /docs/, each page at /docs/NAME, and the description of the HTTP interface for programs at
-// /openapi.json.
+// Handler serves the table of contents at /docs/, each page at /docs/NAME, the search at /docs/search?q=WORDS, and the description of the
+// HTTP interface for programs at /openapi.json.
 func Handler() http.Handler {
 	markdown := goldmark.New(
 		goldmark.WithExtensions(extension.Linkify, extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
@@ -94,9 +106,7 @@ func Handler() http.Handler {
 			if i+1 < len(pages) {
 				p.Next = &pages[i+1]
 			}
-			var out bytes.Buffer
-			must(layout.Execute(&out, p))
-			return out.Bytes()
+			return p.html()
 		})
 		where := "/docs/" + l.Name
 		if l.Name == index {
@@ -104,7 +114,18 @@ func Handler() http.Handler {
 		}
 		mux.HandleFunc("GET "+where, send("text/html; charset=utf-8", html))
 	}
+	all := sync.OnceValue(func() *catalogue { return newCatalogue(sections(markdown, parts)) })
+	mux.HandleFunc("GET /docs/search", func(w http.ResponseWriter, r *http.Request) {
+		p := page{Title: "Search", Parts: parts, Search: all().search(r.URL.Query().Get("q"))}
+		send("text/html; charset=utf-8", p.html)(w, r)
+	})
 	return mux
+}
+
+func (p page) html() []byte {
+	var out bytes.Buffer
+	must(layout.Execute(&out, p))
+	return out.Bytes()
 }
 
 func send(kind string, content func() []byte) http.HandlerFunc {
@@ -127,12 +148,18 @@ func contents(markdown goldmark.Markdown) (parts []part) {
 			name, ok := strings.CutSuffix(string(n.Destination), ".md")
 			if _, listed := n.Parent().Parent().(*ast.ListItem); entering && ok && listed {
 				last := &parts[len(parts)-1]
-				last.Pages = append(last.Pages, link{name, plain(n, source)})
+				last.Pages = append(last.Pages, link{name, plain(n, source), summary(n, source)})
 			}
 		}
 		return ast.WalkContinue, nil
 	}))
 	return parts
+}
+
+// summary is what follows the colon in the line of the table of contents that has the link.
+func summary(l *ast.Link, source []byte) string {
+	_, after, _ := strings.Cut(plain(l.Parent(), source), ": ")
+	return after
 }
 
 func render(markdown goldmark.Markdown, name string) page {
@@ -151,7 +178,7 @@ func render(markdown goldmark.Markdown, name string) page {
 				break
 			}
 			if n.Level == 2 {
-				p.Headings = append(p.Headings, link{string(id.([]byte)), plain(n, source)})
+				p.Headings = append(p.Headings, link{Name: string(id.([]byte)), Title: plain(n, source)})
 			}
 			anchor := ast.NewLink()
 			anchor.Destination = append([]byte("#"), id.([]byte)...)
@@ -167,16 +194,55 @@ func render(markdown goldmark.Markdown, name string) page {
 	return p
 }
 
-// plain is the text of a node without its marks.
+// sections cuts all pages at their headings.
+func sections(markdown goldmark.Markdown, parts []part) (all []section) {
+	for _, part := range parts {
+		for _, l := range part.Pages {
+			source := read(l.Name + ".md")
+			doc := markdown.Parser().Parse(text.NewReader(source))
+			top := section{Page: plain(doc.FirstChild(), source), Address: "./" + l.Name, summary: l.summary, reference: part.Title == "Reference"}
+			all = append(all, top)
+			for n := doc.FirstChild().NextSibling(); n != nil; n = n.NextSibling() {
+				if id, ok := n.AttributeString("id"); ok && n.Kind() == ast.KindHeading {
+					all = append(all, section{Page: top.Page, Heading: plain(n, source), Address: top.Address + "#" + string(id.([]byte)), reference: top.reference})
+				} else {
+					last := &all[len(all)-1]
+					last.text = strings.TrimSpace(last.text + " " + plain(n, source))
+				}
+			}
+		}
+	}
+	return all
+}
+
+// plain is the text of a node without its marks, in one line.
 func plain(n ast.Node, source []byte) string {
 	var out strings.Builder
 	must(ast.Walk(n, func(n ast.Node, entering bool) (ast.WalkStatus, error) {
-		if t, ok := n.(*ast.Text); ok && entering {
-			out.Write(t.Value(source))
+		if !entering {
+			return ast.WalkContinue, nil
+		}
+		if n.Type() == ast.TypeBlock {
+			out.WriteByte(' ')
+		}
+		switch n := n.(type) {
+		case *ast.Text:
+			out.Write(n.Value(source))
+			if n.SoftLineBreak() {
+				out.WriteByte(' ')
+			}
+		case *ast.AutoLink:
+			out.Write(n.Label(source))
+		case *ast.FencedCodeBlock, *ast.CodeBlock:
+			out.Write(n.Lines().Value(source))
+		case *cells.TableCell:
+			if n.PreviousSibling() != nil && n.HasChildren() {
+				out.WriteString("· ")
+			}
 		}
 		return ast.WalkContinue, nil
 	}))
-	return out.String()
+	return strings.Join(strings.Fields(out.String()), " ")
 }
 
 func read(name string) []byte {

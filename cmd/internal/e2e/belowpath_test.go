@@ -45,4 +45,7 @@ func TestPageBelowAPath(t *testing.T) {
 	if path := page.eval("location.pathname"); !strings.Contains(path, "/flows/docs/runs") {
 		t.Errorf("the documentation leads to %s", path)
 	}
+	page.eval(`document.querySelector("[type=search]").value = "docker"; document.querySelector("[role=search]").requestSubmit()`)
+	page.shows("Programs and containers › Containers")
+	page.is("/flows/docs/programs", `new URL(document.querySelector(".results a").href).pathname`)
 }

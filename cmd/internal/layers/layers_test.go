@@ -71,7 +71,7 @@ var may = map[string][]string{
 	// The web page.
 	"node/ui": nil,
 	// The documentation.
-	"node/docs": nil,
+	"node/docs": {"node/similar"},
 	// For tests.
 	"node/docs/reference": nil,
 	// Checks values against JSON schemas.

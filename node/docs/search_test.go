@@ -1,0 +1,86 @@
+package docs
+
+import (
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var resultLinks = regexp.MustCompile(`<li><a href="([^"]*)">.*</a>\n<p>`)
+
+// What people look for is among the first three results, and every result leads to a heading that is there.
+func TestSearchFinds(t *testing.T) {
+	t.Parallel()
+	handler := Handler()
+	for query, want := range map[string]string{
+		"retry":                      "./retries",
+		"Password":                   "./secrets",
+		"--data-dir":                 "./configuration#data-dir",
+		"runs rerun":                 "./cli#coflux-runs-rerun",
+		"ExecutionAbandoned":         "./reference-python#executionabandoned",
+		"how do I restore a backup?": "./recovering#backups",
+		"shedule":                    "./schedules",
+		"ngin":                       "./security#behind-nginx",
+		"docker xylophone":           "./programs#containers",
+	} {
+		var found []string
+		for _, link := range resultLinks.FindAllStringSubmatch(get(handler, "/docs/search?q="+url.QueryEscape(query)).Body.String(), -1) {
+			found = append(found, link[1])
+			name, fragment, _ := strings.Cut(strings.TrimPrefix(link[1], "./"), "#")
+			if there := get(handler, "/docs/"+name); there.Code != http.StatusOK || fragment != "" && !strings.Contains(there.Body.String(), ` id="`+fragment+`"`) {
+				t.Errorf("%q leads to %s, which is not there", query, link[1])
+			}
+		}
+		if first := found[:min(3, len(found))]; !slices.Contains(first, want) {
+			t.Errorf("%q finds %v, not %s", query, first, want)
+		}
+	}
+}
+
+// The page says what was searched for, and a query stays text whatever it contains.
+func TestSearchPage(t *testing.T) {
+	t.Parallel()
+	handler := Handler()
+	for query, want := range map[string]string{
+		"":                                "Type a few words",
+		"docker":                          "Programs and containers › Containers</a>",
+		"dockers":                         "<mark>docker</mark>",
+		"shedule":                         "have “schedule”. These are the best 30.",
+		"docker xylophone":                "only some of the words of “docker xylophone”",
+		"xylophone":                       "Nothing was found for “xylophone”",
+		"?!":                              "Nothing was found for “?!”",
+		`"><script>alert(1)</script>`:     `value="&#34;&gt;&lt;script&gt;`,
+		"\xff" + strings.Repeat("ä", 999): "“" + strings.Repeat("ä", 99) + "”",
+	} {
+		w := get(handler, "/docs/search?q="+url.QueryEscape(query))
+		if body := w.Body.String(); w.Code != http.StatusOK || !strings.Contains(body, want) || strings.Contains(body, "<script") {
+			t.Errorf("%.40q: status %d, and %.80q is missing or a script is there:\n%.2000s", query, w.Code, want, body)
+		}
+	}
+}
+
+func TestExcerpt(t *testing.T) {
+	t.Parallel()
+	filler := strings.Repeat("x ", 50)
+	c := newCatalogue([]section{{Page: "P", text: "A lease. " + filler + "Leases (and Über-nodes) end. " + filler + "z."}, {Page: "Q", text: "One short lease."}, {Page: "Lease"}})
+	for query, want := range map[string]string{
+		"lease node": "… " + filler[:24] + "[Leases] (and Über-[nodes]) end. " + filler[:38] + "…",
+		"short":      "One [short] lease.",
+		"q":          "One short lease.",
+		"lease":      "",
+	} {
+		var got strings.Builder
+		for _, p := range c.search(query).Results[0].Excerpt {
+			if p.Marked {
+				p.Text = "[" + p.Text + "]"
+			}
+			got.WriteString(p.Text)
+		}
+		if got.String() != want {
+			t.Errorf("%q:\n got %q\nwant %q", query, got.String(), want)
+		}
+	}
+}
