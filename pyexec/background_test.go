@@ -103,3 +103,18 @@ func TestACommandAfterATest(t *testing.T) {
 		}
 	}
 }
+
+// The error of a command is the last line of its stderr. Without one, it names the command.
+func TestACommandSaysWhyItFailed(t *testing.T) {
+	t.Parallel()
+	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
+	for command, want := range map[string]string{
+		`echo first >&2; printf '10%%\rthe disk is full\n\n' >&2; echo done; exit 4`: "the disk is full (exit status 4)",
+		"exit 3": "Command 'exit 3' returned non-zero exit status 3.",
+	} {
+		h := e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command)})
+		if h.wait(t); h.res == nil || h.res.Error == nil || h.res.Error.Message != want {
+			t.Errorf("%s: %+v, want the error %q", command, h.res, want)
+		}
+	}
+}

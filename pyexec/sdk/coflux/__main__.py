@@ -2,6 +2,14 @@
 
 import sys
 
+_HELP = """This is the Python package coflux. The commands for people are programs of their own:
+
+  coflux         starts workflows and shows their runs
+  coflux-node    runs a node, or without arguments a first example
+
+Nodes use this module to run your code.
+usage: python -m coflux discover MODULE [MODULE...] | execute | fork [SNAPSHOT MODULE...]"""
+
 
 def main(argv: list[str]) -> int:
     if argv[:1] == ["execute"] and len(argv) == 1:
@@ -16,7 +24,7 @@ def main(argv: list[str]) -> int:
         from coflux import _discover
 
         return _discover.main(argv[1:])
-    print("usage: python -m coflux discover MODULE [MODULE...] | execute | fork [SNAPSHOT MODULE...]", file=sys.stderr)
+    print(_HELP, file=sys.stderr)
     return 2
 
 

@@ -22,11 +22,11 @@ _RLIMIT_LOCKS = 10
 _OF_EXECUTION = (1 << 32) - 1  # the bits that say which execution it is
 
 
-def run(command: list[str], **options: Any) -> int:
-    """Gives the exit status of a command. Its output goes where that of this process goes."""
+def run(command: list[str], **options: Any) -> tuple[int, str]:
+    """Gives the exit status of a command, and in a run the last line of its stderr. Its output goes where that of this process goes."""
     mark = resource.getrlimit(_RLIMIT_LOCKS)[0]
     if not _context.active() or mark <= _OF_EXECUTION:  # nothing ends what is left
-        return subprocess.run(command, check=False, **options).returncode
+        return subprocess.run(command, check=False, **options).returncode, ""
     cancelled = threading.Event()
     process = None
 
@@ -43,7 +43,7 @@ def run(command: list[str], **options: Any) -> int:
     copies = [(_Copy(output, target), output) for output, target in ((process.stdout, 1), (process.stderr, 2)) if output is not None]
     status = process.wait()
     if cancelled.is_set():
-        return status
+        return status, ""
     readers = set()
     for copying, output in copies:
         copying.join(1)
@@ -52,11 +52,12 @@ def run(command: list[str], **options: Any) -> int:
         if copying.is_alive():  # otherwise the next thing that they print would end them
             reader = subprocess.Popen(["/bin/cat"], stdin=output, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
             readers.add(reader.pid)
+    last = copies[-1][0].tail.decode(errors="replace").strip().rpartition("\n")[2].rpartition("\r")[2]
     names = ", ".join(name for pid, name in _left(mark).items() if pid not in readers)
     if resource.getrlimit(resource.RLIMIT_DATA)[0] != resource.RLIM_INFINITY:  # they are in a control group that ends with the execution
         if names:
             print("ended in the background, because the node limits the memory of executions:", names)
-        return status
+        return status, last
     if names:
         print("still running in the background:", names)
     for _ in range(100):  # they may start others meanwhile
@@ -65,7 +66,7 @@ def run(command: list[str], **options: Any) -> int:
                 resource.prlimit(pid, _RLIMIT_LOCKS, (mark & ~_OF_EXECUTION, resource.prlimit(pid, _RLIMIT_LOCKS)[1]))
         if not left:
             break
-    return status
+    return status, last
 
 
 def _left(mark: int) -> dict[int, str]:
@@ -89,11 +90,12 @@ class _Copy(threading.Thread):
     def __init__(self, source: IO[bytes], target: int) -> None:
         super().__init__(daemon=True)
         self._source, self._target, self._text = source.fileno(), target, b""
+        self.tail = b""  # the end of what has come
         self.start()
 
     def run(self) -> None:
         while text := os.read(self._source, 1 << 16):
-            self._text = text
+            self._text, self.tail = text, (self.tail + text)[-500:]
             while self._text:
                 self._text = self._text[os.write(self._target, self._text) :]
 

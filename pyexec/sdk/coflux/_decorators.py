@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from coflux._generic import P, T
     from coflux._limits import Concurrency, Limits, Needs, Rates
-    from coflux._options import Cache, Defer, Duration, Names, Retries, Span, Streams, Tags
+    from coflux._options import Cache, Defer, Duration, Names, Retries, Streams, Tags
 
     class Decorator(Protocol):
         @overload
@@ -156,13 +156,13 @@ def workflow(
     secrets: Names = (),
     streams: Streams | None = None,
     schedule: str | None = None,
-    every: Span | None = None,
+    every: Duration | None = None,
     timezone: str | None = None,
     overlap: str | None = None,
-    catch_up: Span | None = None,
-    jitter: Span | None = None,
-    late_after: Span | None = None,
-    deadline: Span | None = None,
+    catch_up: Duration | None = None,
+    jitter: Duration | None = None,
+    late_after: Duration | None = None,
+    deadline: Duration | None = None,
     on_failure: str | None = None,
     reuse_process: bool | int = False,
 ) -> Decorator:
@@ -194,7 +194,7 @@ def workflow(
     secrets: names of secrets that the function finds in os.environ, as for a task.
     streams: how far its streams may be ahead of their readers, as for a task.
     schedule: when the workflow starts by itself, as a cron expression: "0 2 * * *" or "@daily".
-    every: the interval at which it starts by itself, instead of a schedule: "15m", "6h" or a Duration.
+    every: the interval at which it starts by itself, instead of a schedule, such as "15m".
     timezone: whose clock the schedule follows, for example "Europe/Berlin"; UTC if not given.
     overlap: what happens if the run before is not over: "skip" this one (the default), "queue" it, "cancel" the one before, or "allow" both.
     catch_up: how old the latest missed start may be to be made up for after an outage, one hour if not given; "all" makes up for each.

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
     from coflux._context import Submission
     from coflux._generic import D
+    from coflux._options import Duration
 
     H = TypeVar("H")
 
@@ -53,16 +54,16 @@ class Handle(Generic[T_co]):
     if TYPE_CHECKING:
 
         @overload
-        def poll(self, timeout: float | None = None) -> T_co | None: ...
+        def poll(self, timeout: Duration | None = None) -> T_co | None: ...
         @overload
-        def poll(self, timeout: float | None, default: D) -> T_co | D: ...
+        def poll(self, timeout: Duration | None, default: D) -> T_co | D: ...
         @overload
-        def poll(self, timeout: float | None = None, *, default: D) -> T_co | D: ...
+        def poll(self, timeout: Duration | None = None, *, default: D) -> T_co | D: ...
 
-    def poll(self, timeout: float | None = None, default: Any = None) -> Any:
+    def poll(self, timeout: Duration | None = None, default: Any = None) -> Any:
         """Returns the value if there is one in time, and otherwise the default. Raises what the execution ended with.
 
-        timeout: for how many seconds to wait; None or 0 means not at all.
+        timeout: how long to wait; None or 0 means not at all.
         default: what to return if there is no value yet.
         """
         context = _context.current()

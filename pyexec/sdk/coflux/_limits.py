@@ -5,15 +5,18 @@ needs={"gpu": 1, "memory": "8G"}.
 
 from __future__ import annotations
 
+from coflux._options import milliseconds
+
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+    from datetime import timedelta
     from typing import Union
 
     from coflux._parameters import Parameters
 
-    Limits = Mapping[str, Union[int, str]]
+    Limits = Mapping[str, Union[int, str, timedelta]]
     Concurrency = Mapping[str, int]
     Rates = Mapping[str, str]
     Needs = Mapping[str, Union[int, float, str]]
@@ -34,6 +37,8 @@ def parse(limits: object) -> dict[str, int]:
     for name, value in limits.items():
         if name not in _LEAST:
             raise ValueError(f"there is no limit {name!r}: the limits are memory, cpu and files")
+        if name == "cpu" and (isinstance(value, str) or hasattr(value, "total_seconds")):
+            value = -(-milliseconds("limits: 'cpu'", value) // 1000)  # Linux counts whole seconds
         parsed[name] = _amount("limits", name, value)
     return parsed
 

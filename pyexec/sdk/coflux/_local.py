@@ -21,9 +21,11 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from coflux import _errors
 from coflux._generic import T_co
 from coflux._handles import Execution, Handle
+from coflux._options import milliseconds
 
 if TYPE_CHECKING:
     from coflux._mesh import Mesh
+    from coflux._options import Duration
 
 _numbers = itertools.count(1)
 _pool = concurrent.futures.ThreadPoolExecutor(thread_name_prefix="coflux")
@@ -71,9 +73,9 @@ class LocalExecution(Execution[T_co]):
         self.begin()
         return await asyncio.shield(asyncio.wrap_future(self._future))
 
-    def poll(self, timeout: float | None = None, default: Any = None) -> Any:
+    def poll(self, timeout: Duration | None = None, default: Any = None) -> Any:
         self.begin()
-        done, _ = concurrent.futures.wait([self._future], timeout or 0)
+        done, _ = concurrent.futures.wait([self._future], milliseconds("timeout", timeout) / 1000)
         return self._future.result() if done else default
 
     def cancel(self) -> None:
@@ -213,6 +215,14 @@ def call(function: Callable[[], Any]) -> Any:
                 time.sleep(suspended.delay)
     finally:
         checkpoints.reset(token)
+
+
+def tell_of_secrets(exc: BaseException, secrets: Sequence[str]) -> None:
+    """Adds to the traceback where a secret comes from without a mesh."""
+    if isinstance(exc, KeyError) and sys.version_info >= (3, 11):
+        for name in secrets:
+            if exc.args == (name,) and name not in os.environ and not hasattr(exc, "__notes__"):
+                exc.add_note(f"{name} is a secret. Under plain Python, it comes from the environment: set it there, for example with 'export {name}=...'.")
 
 
 def tell_of_retries(exc: BaseException, name: str) -> None:

@@ -11,8 +11,7 @@ if TYPE_CHECKING:
     from datetime import timedelta
     from typing import Any, TypeAlias
 
-    Duration: TypeAlias = float | timedelta
-    Span: TypeAlias = str | Duration
+    Duration: TypeAlias = float | str | timedelta
     Names: TypeAlias = Iterable[str] | str
     When: TypeAlias = type[BaseException] | tuple[type[BaseException], ...] | Callable[[Exception], bool]
     Tags: TypeAlias = Mapping[str, str | bool | Iterable[str]]
@@ -333,14 +332,27 @@ _SETTERS: dict[str, Callable[[Options, object], None]] = {
 }
 
 
+_UNITS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
+
+
 def milliseconds(name: str, value: object) -> int:
-    """Of seconds or a timedelta, cut off to whole ones."""
+    """Of seconds, a text such as "15m" or "1h30m", or a timedelta, cut off to whole ones."""
+    if isinstance(value, str):
+        import re  # costs some milliseconds, which numbers spare
+
+        part = r"([0-9]{1,12}(?:\.[0-9]+)?)(ms|s|m|h|d)"
+        if not re.fullmatch(f"(?:{part})+", value):
+            raise ValueError(f"{name} must be a time such as '30s', '15m', '1h30m' or '2d', or a number of seconds, not {value!r}")
+        found = sum(round(float(number) * _UNITS[unit]) for number, unit in re.findall(part, value))
+        if found >= 1e15:
+            raise ValueError(f"{name} is too long: {value!r}")
+        return found
     if "datetime" in sys.modules and isinstance(value, sys.modules["datetime"].timedelta):
         value = value.total_seconds()
     if value is None:
         return 0
     if not isinstance(value, (int, float)):
-        raise TypeError(f"{name} must be seconds or a timedelta, not {value!r}")
+        raise TypeError(f"{name} must be a number of seconds, a text such as '15m' or a timedelta, not {value!r}")
     if not 0 <= value < 1e12:
         raise ValueError(f"{name} must be a time from 0, not {value!r}")
     return int(value * 1000)

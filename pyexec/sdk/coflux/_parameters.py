@@ -64,7 +64,7 @@ class Parameters:
         if len(args) > len(by_position):
             rest = self._named(_REST)
             if rest is None:
-                raise TypeError(f"{function}() takes {len(by_position)} arguments but {len(args)} were given")
+                raise _too_many(function, len(by_position), len(args))
             packed[rest] = tuple(args[len(by_position) :])
         others = {}
         for name, value in kwargs.items():
@@ -90,7 +90,7 @@ class Parameters:
         if self.simple:
             return packed, {}
         if len(packed) > len(self.kinds):
-            raise TypeError(f"{function}() takes {len(self.kinds)} arguments but {len(packed)} were given")
+            raise _too_many(function, len(self.kinds), len(packed))
         args: list[Any] = []
         kwargs: dict[str, Any] = {}
         for (name, kind), value in zip(self.kinds.items(), packed):
@@ -116,3 +116,7 @@ def unwrapped(fn: Any) -> Any:
     while hasattr(fn, "__wrapped__"):
         fn = fn.__wrapped__
     return fn
+
+
+def _too_many(function: str, taken: int, given: int) -> TypeError:
+    return TypeError(f"{function}() takes {taken} {'argument' if taken == 1 else 'arguments'} but {given} {'was' if given == 1 else 'were'} given")

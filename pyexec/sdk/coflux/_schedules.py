@@ -10,8 +10,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from datetime import datetime
 
-_UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
-
 
 def parse(
     schedule: object, every: object, timezone: object, overlap: object, catch_up: object, jitter: object
@@ -32,11 +30,11 @@ def parse(
         raise ValueError(f"overlap must be 'skip', 'queue', 'cancel' or 'allow', not {overlap!r}")
     out = {
         "cron": schedule,
-        "every": None if every is None else _span("every", every),
+        "every": None if every is None else milliseconds("every", every),
         "timezone": timezone,
         "overlap": overlap,
-        "catchUp": catch_up if catch_up in (None, "all") else _span("catch_up", catch_up),
-        "jitter": None if jitter is None else _span("jitter", jitter),
+        "catchUp": catch_up if catch_up in (None, "all") else milliseconds("catch_up", catch_up),
+        "jitter": None if jitter is None else milliseconds("jitter", jitter),
     }
     return {name: value for name, value in out.items() if value is not None}
 
@@ -45,9 +43,9 @@ def watch(late_after: object, deadline: object, on_failure: object, module: str)
     """What alerts look at, as a manifest has it, None for nothing."""
     out: dict[str, object] = {}
     if late_after is not None:
-        out["lateAfter"] = _span("late_after", late_after)
+        out["lateAfter"] = milliseconds("late_after", late_after)
     if deadline is not None:
-        out["deadline"] = _span("deadline", deadline)
+        out["deadline"] = milliseconds("deadline", deadline)
     if on_failure is not None:
         if not isinstance(on_failure, str):
             raise TypeError(f"on_failure must be the name of a workflow, 'page' or 'shop.ops/page', not {on_failure!r}")
@@ -76,13 +74,3 @@ def scheduled_time() -> datetime | None:
         except ZoneInfoNotFoundError:  # a machine without a time zone database, such as many containers
             zone = timezone(timedelta(seconds=context.zone_offset), context.zone)
     return datetime.fromtimestamp(context.scheduled_at / 1000, zone)
-
-
-def _span(name: str, value: object) -> int:
-    """Milliseconds of "15m", "6h", seconds or a timedelta."""
-    if not isinstance(value, str):
-        return milliseconds(name, value)
-    number, unit = value[:-1], value[-1:]
-    if unit not in _UNITS or not (number.isascii() and number.isdigit()):
-        raise ValueError(f"{name} must be a time such as '30s', '15m', '6h' or '1d', not {value!r}")
-    return int(number) * _UNITS[unit] * 1000

@@ -196,6 +196,7 @@ class Target(Generic[P, T, C]):
         try:
             return _local.call(lambda: run(self.fn, args, kwargs))
         except Exception as exc:
+            _local.tell_of_secrets(exc, self.secrets)
             if self.options.retries is not None and self.module == "__main__":
                 _local.tell_of_retries(exc, self.name)
             raise

@@ -25,6 +25,13 @@ _TESTS = re.compile(rf"""(?:\s*(?:test|\[\[?)\s(?:[^'"\\&;\n]|{_QUOTED})*&&)+"""
 _REGARDLESS = re.compile(r"\n|\|\||(?:;|(?<![>&])&(?![>&]))\s*(?!\s|$|\}|(?:then|elif|else|fi|do|done|esac)\b)")
 
 
+class CommandFailed(subprocess.CalledProcessError):
+    """Its text begins with the last line that the command wrote to stderr, which usually is the reason."""
+
+    def __str__(self) -> str:
+        return f"{self.stderr} (exit status {self.returncode})" if self.stderr and self.returncode > 0 else super().__str__()
+
+
 @workflow
 def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
     """Runs a shell command as cron does: in the home directory of the node's user, with /bin/sh, PATH=/usr/bin:/bin and env.
@@ -47,12 +54,12 @@ def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
         text, passed = command, os.path.join(folder, "passed")
         if tests:  # the exit status 1 may also be that of what follows them
             text = f"{tests[0]} : > {shlex.quote(passed)} && {command[tests.end() :]}"
-        status = _background.run([variables["SHELL"], "-c", text], env=variables, cwd=home, stdin=given)
+        status, last = _background.run([variables["SHELL"], "-c", text], env=variables, cwd=home, stdin=given)
         if status == 1 and tests and not os.path.exists(passed):
             print("its test was false, so there was nothing to do")
             return
     if status != 0:
-        raise subprocess.CalledProcessError(status, command)
+        raise CommandFailed(status, command, stderr=last)
 
 
 @workflow

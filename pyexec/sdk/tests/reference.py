@@ -40,7 +40,8 @@ HEAD = """# Python reference
 
 Everything that `import coflux` gives. [Writing workflows](python.md) explains how the parts work together.
 
-In the types below, a `Duration` is a number of seconds or a `datetime.timedelta`. `Names` are names of parameters: a list, or a text with commas.
+In the types below, a `Duration` is a number of seconds, a text such as `"30s"`, `"15m"`, `"1h30m"` or `"2d"`, or a `datetime.timedelta`.
+`Names` are names of parameters: a list, or a text with commas.
 `Tags` map a name to a text, to `True` or `False`, or to several texts of which one has to fit: `{"gpu": True, "region": ["eu", "us"]}`.
 """
 

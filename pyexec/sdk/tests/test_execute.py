@@ -268,6 +268,7 @@ class UsageTest(unittest.TestCase):
         for args in ([], ["discover"], ["execute", "x"], ["odd"]):
             run = subprocess.run([sys.executable, "-m", "coflux", *args], capture_output=True, text=True)
             self.assertEqual(run.returncode, 2)
+            self.assertIn("The commands for people are", run.stderr)
             self.assertIn("usage: python -m coflux discover", run.stderr)
 
 

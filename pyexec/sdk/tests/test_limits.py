@@ -16,7 +16,7 @@ class Limits(unittest.TestCase):
             ({"memory": "lots"}, "limits: 'memory' cannot be 'lots'"),
             ({"memory": "1M"}, "at least"),
             ({"memory": 1.5}, "whole number"),
-            ({"cpu": "60"}, "whole number"),
+            ({"cpu": "60"}, "a time such as"),
             ({"cpu": True}, "whole number"),
             ({"cpu": 0}, "at least 1"),
             ({"files": 3}, "at least 32"),

@@ -103,6 +103,19 @@ class LocalTest(unittest.TestCase):
         self.assertIn("fails has retries, but not under plain Python: 'coflux run ", self.script(text.format(2))[1])
         self.assertNotIn("plain Python", self.script(text.format(0))[1])
 
+    @unittest.skipIf(sys.version_info < (3, 11), "exceptions have no notes")
+    def test_a_script_says_where_secrets_come_from(self):
+        text = "import os\nfrom coflux import task\n@task(secrets=('NO_SUCH_SECRET',))\ndef reads(): return os.environ[{!r}]\nreads()"
+        self.assertIn("set it there, for example with 'export NO_SUCH_SECRET=...'", self.script(text.format("NO_SUCH_SECRET"))[1])
+        self.assertNotIn("is a secret", self.script(text.format("NO_SUCH_VARIABLE"))[1])
+
+    def test_one_argument_too_many(self):
+        self.assertEqual(double.submit(2).poll("1h"), 4)
+        with self.assertRaisesRegex(TypeError, "takes 1 argument but 2 were given"):
+            double.parameters.pack("double", (1, 2), {})
+        with self.assertRaisesRegex(TypeError, "takes 0 arguments but 1 was given"):
+            fails.parameters.pack("fails", (1,), {})
+
     def test_values_are_not_asked_for_attributes(self):
         self.assertEqual(record().a, 1)
 

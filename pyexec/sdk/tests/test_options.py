@@ -71,11 +71,30 @@ class OptionsTest(unittest.TestCase):
         with self.assertRaises(TypeError):
             cf.task(durable=True)
 
+    def test_all_durations_take_the_same_forms(self):
+        def target():
+            pass
+
+        def described(time):
+            made = cf.workflow(
+                cache=time, delay=time, timeout=time, lease=time, linger=time, limits={"cpu": time}, retries=cf.Retries(1, backoff=(time, time)),
+                streams=cf.Streams(timeout=time), every=time, catch_up=time, jitter=time, late_after=time, deadline=time,
+            )(target)  # fmt: skip
+            return made.options.wire(), made.linger, made.limits, made.schedule, made.watch
+
+        for time in ("90m", "1h30m", "1.5h", "5399s1000ms", "0.0625d", datetime.timedelta(minutes=90)):
+            with self.subTest(time=time):
+                self.assertEqual(described(time), described(5400))
+
     def test_refused(self):
         for options, kind, text in [
             ({"wait": "z"}, ValueError, r"Unrecognised parameter in wait \(z\)"),
             ({"memo": ["z"]}, ValueError, r"Unrecognised parameter in memo \(z\)"),
-            ({"cache": "long"}, TypeError, "cache must be seconds or a timedelta, not 'long'"),
+            ({"cache": "long"}, ValueError, "cache must be a time such as '30s', .* not 'long'"),
+            ({"timeout": "60"}, ValueError, "timeout must be a time such as '30s', .* not '60'"),
+            ({"timeout": "1h "}, ValueError, "timeout must be a time such as"),
+            ({"timeout": "999999999999d"}, ValueError, "timeout is too long"),
+            ({"delay": [1]}, TypeError, "delay must be a number of seconds, a text such as '15m' or a timedelta"),
             ({"timeout": -1}, ValueError, "timeout must be a time from 0, not -1"),
             ({"retries": "x"}, TypeError, "retries must be a number"),
             ({"defer": 5}, TypeError, "defer must be a bool or Defer"),
