@@ -31,6 +31,11 @@ var elections = []string{"failed to make requestVote RPC", "Election timeout rea
 // may only have been started again.
 var unreachable = []string{"failed to heartbeat to", "failed to appendEntries to"}
 
+// firstElection tells whether a message is about an election by a node that has known no leader. That is how every mesh starts.
+func firstElection(msg string, args []any) bool {
+	return msg == "heartbeat timeout reached, starting election" && len(args) > 0 && fmt.Sprint(args[len(args)-1]) == ""
+}
+
 // undecoded is the message of the transport about a request that does not arrive. Usually a node has just stopped, and its connections end.
 const undecoded = "failed to decode incoming command"
 
@@ -50,7 +55,7 @@ func (l raftLogger) Warn(msg string, args ...any)  { l.Log(hclog.Warn, msg, args
 func (l raftLogger) Info(msg string, args ...any) { l.Logger.Debug(msg, args...) }
 
 func (l raftLogger) Log(level hclog.Level, msg string, args ...any) {
-	if level == hclog.Info || msg == undecoded && slices.ContainsFunc(args, disconnected) || slices.Contains(elections, msg) || slices.Contains(unreachable, msg) && l.again(msg, args) {
+	if level == hclog.Info || firstElection(msg, args) || msg == undecoded && slices.ContainsFunc(args, disconnected) || slices.Contains(elections, msg) || slices.Contains(unreachable, msg) && l.again(msg, args) {
 		level = hclog.Debug
 	}
 	l.Logger.Log(level, msg, args...)

@@ -52,3 +52,14 @@ func TestEndedConnectionsAreNoErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheLossOfALeaderIsAWarning(t *testing.T) {
+	t.Parallel()
+	for leader, told := range map[string]bool{"": false, "n1": true} {
+		var out bytes.Buffer
+		newRaftLogger(hclog.New(&hclog.LoggerOptions{Output: &out, Level: hclog.Info})).Warn("heartbeat timeout reached, starting election", "last-leader-addr", leader, "last-leader-id", leader)
+		if got := out.Len() > 0; got != told {
+			t.Errorf("after the leader %q: logged %v, want %v", leader, got, told)
+		}
+	}
+}

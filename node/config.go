@@ -76,6 +76,8 @@ type Config struct {
 	Created func(Invitation)
 	// Secured is called with the first token when clients of this mesh begin to need one. May be nil.
 	Secured func(url, token string)
+	// Started is called with the address of the page when the node answers clients. May be nil.
+	Started func(url string)
 	// Version of the program, shown to others.
 	Version string
 

@@ -148,6 +148,9 @@ func (n *Node) Start(ctx context.Context) error {
 	}
 	n.log.Info("node is up", "name", n.cfg.Name, "id", n.dir.Identity().NodeID, "http", n.httpLn.Addr(), "peer", n.peerLn.Addr(),
 		"gossip", n.GossipAddress(), "announced", n.announced())
+	if n.cfg.Started != nil {
+		n.cfg.Started(n.URL())
+	}
 	return nil
 }
 

@@ -65,6 +65,31 @@ func TestSignalsEndANode(t *testing.T) {
 	}
 }
 
+// A node that starts for the first time does not warn of its own election, and says where its page is.
+func TestTheFirstLinesAreForAPerson(t *testing.T) {
+	t.Parallel()
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := &exec.Cmd{Path: self, Args: []string{"coflux-node", "--data-dir", filepath.Join(t.TempDir(), "data"), "--http-port", "0", "--peer-port", "0", "--gossip-port", "0"},
+		SysProcAttr: &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}}
+	out, err := cmd.StdoutPipe()
+	if cmd.Stderr = cmd.Stdout; err != nil || cmd.Start() != nil {
+		t.Fatal("the node was not started", err)
+	}
+	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
+	for s := bufio.NewScanner(out); s.Scan(); {
+		if strings.Contains(s.Text(), "starting election") {
+			t.Error(s.Text())
+		}
+		if strings.HasPrefix(s.Text(), "This node is running. Its page is at http://127.0.0.1:") {
+			return
+		}
+	}
+	t.Error("the node has ended, and has not named its page")
+}
+
 // TestDamageHasItsOwnStatus empties the log of a stopped node.
 func TestDamageHasItsOwnStatus(t *testing.T) {
 	t.Parallel()

@@ -115,6 +115,11 @@ func Main(program string, args []string, environment func(string) (string, bool)
 		fmt.Fprintf(stdout, "Clients of %s need a token.\n  The first admin token:  %s\n", url, token)
 	}
 	s.cfg.Created = func(i node.Invitation) { printInvitation(stdout, s.cfg, i) }
+	if !s.cfg.LogJSON { // then a program reads what the node writes
+		s.cfg.Started = func(url string) {
+			fmt.Fprintf(stdout, "This node is running. Its page is at %s/ and the documentation at %s/docs/\n", url, url)
+		}
+	}
 	tuneGC(env)
 	logger := hclog.New(&hclog.LoggerOptions{
 		Name: "coflux", Level: hclog.LevelFromString(s.cfg.LogLevel), Output: stderr, JSONFormat: s.cfg.LogJSON,
