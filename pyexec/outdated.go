@@ -56,6 +56,14 @@ func (p *Pool) Outdated(module string) string {
 	return ""
 }
 
+// Serves tells whether any code of the module has been imported.
+func (p *Pool) Serves(module string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_, served := p.code.good[p.code.byModule[module]]
+	return served
+}
+
 // Refresh has Watch import what lies on the disk now, without the usual pause, and returns when that was imported, or could not be. Watch must be running.
 func (p *Pool) Refresh(ctx context.Context) error {
 	p.hurry.Store(true)

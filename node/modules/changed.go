@@ -22,6 +22,10 @@ func (mods *Modules) Changed(ctx context.Context, v *state.View, workspace, modu
 		return false, ""
 	}
 	file := mods.Pool.Outdated(module)
+	if file == "" && mods.Reload && mods.trouble(module) != "" && !mods.Pool.Serves(module) { // it may have been repaired just now
+		mods.refresh(ctx, module)
+		return mods.Pool.Serves(module), ""
+	}
 	if file == "" {
 		return false, ""
 	}
