@@ -8,8 +8,11 @@ const GRACE = 5000;
 /** What is about to be done: { text, at, now(), undo() }. */
 const soon = signal([]);
 
-/** What could not be done: { text, why }, until somebody has read it. The view that asked for it may be gone by then. */
-const failed = signal([]);
+/** What could not be done, and warnings: { head, text }, until somebody has read it. The view that asked for it may be gone by then. */
+const told = signal([]);
+
+/** Shows a sentence at the foot of every view, until it is closed. */
+export function tell(head, text) { told.value = [...told.value, { head, text }]; }
 
 /** Does something after a moment. text says what, as in "Cancels crawl". The promise gives whether it was done: a person may take it back, and a failure is told here. */
 export function later(text, act) {
@@ -23,7 +26,7 @@ export function later(text, act) {
     one.now = () => {
       end();
       act().then(() => resolve(true), (error) => {
-        failed.value = [...failed.value, { text, why: sentence(error) }];
+        tell("Not done", `${text}. ${sentence(error)}`);
         resolve(false);
       });
     };
@@ -43,8 +46,8 @@ export function Soon() {
     const timer = setInterval(() => tick((n) => n + 1), 250);
     return () => clearInterval(timer);
   }, [open]);
-  const read = (one) => () => { failed.value = failed.value.filter((other) => other !== one); };
-  return (open || failed.value.length > 0) && html`<div class="soon" role="status">${failed.value.map((one, i) => html`<p key=${`failed ${i}`}><span><b>Not done:</b> ${one.text}. ${one.why}</span>
+  const read = (one) => () => { told.value = told.value.filter((other) => other !== one); };
+  return (open || told.value.length > 0) && html`<div class="soon" role="status">${told.value.map((one, i) => html`<p key=${`told ${i}`}><span><b>${one.head}:</b> ${one.text}</span>
     <button onClick=${read(one)}>Close</button></p>`)}${soon.value.map((one) => html`<p key=${one.at}>
     <span>${one.text} in ${Math.max(1, Math.ceil((one.at - Date.now()) / 1000))} s</span>
     <button onClick=${one.undo}>Undo</button><button class="link" onClick=${one.now}>Now</button></p>`)}</div>`;

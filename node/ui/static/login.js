@@ -24,7 +24,7 @@ export function Login({ done }) {
     }
   };
   return html`<main class="login"><form class="card" onSubmit=${send}>
-    <h1>Log in</h1>
+    <h1>Log in to Coflux</h1>
     <label for="token">Token</label>
     <input id="token" ref=${token} type="password" autocomplete="current-password" required />
     <p class="problem" role="alert">${problem}</p>

@@ -10,6 +10,16 @@ const ENOUGH = 100; // so many lines that a search finds are shown before it goe
 const EVERY = 500; // ms between two looks for new lines
 const OVER = 5000; // the same after the end of the run
 
+/** Adds numbered lines where their time puts them, as in a log that is loaded, among the last PAGE. The lines of a step keep their order. */
+export function merge(lines, fresh) {
+  for (const line of fresh) {
+    let at = lines.length;
+    while (at > Math.max(0, lines.length - PAGE) && lines[at - 1].at > line.at && lines[at - 1].step !== line.step) lines[--at].n++;
+    line.n -= lines.length - at;
+    lines.splice(at, 0, line);
+  }
+}
+
 export class Source {
   lines = []; // { n, id, at, step, level, text, style }; n grows by one
   begun = false; // whether the first answer is there
@@ -114,7 +124,7 @@ export class Source {
         this.newest = !page.more;
         if (this.newest) delete this.#later.from; // what comes late belongs here, too
         const fresh = this.#fresh(page.logs, (this.lines.at(-1)?.n ?? 0) + 1, 1);
-        this.lines.push(...fresh);
+        merge(this.lines, fresh);
         if (this.lines.length > KEPT && (this.followed || !live)) this.#drop(this.lines.splice(0, this.#border(this.lines.length - KEPT)), true);
         if (fresh.length > 0) this.changed();
         more = page.more && fresh.length === 0;

@@ -7,7 +7,7 @@ import { compared } from "../run/compared.js";
 import { outcome, useDetails } from "../run/details.js";
 import { useRun } from "../run/follow.js";
 import { Charts, usePoints } from "../run/metrics.js";
-import { Value, shortType } from "../run/value.js";
+import { Value, errorText } from "../run/value.js";
 import { clock, count, duration } from "../text.js";
 import { html, useEffect } from "../view.js";
 
@@ -74,7 +74,7 @@ function Outcome({ root }) {
   const result = root && outcome(Object.values(root.executions).at(-1).result);
   if (!result) return root ? "none yet" : "Loading…";
   if (result.type === "value") return html`<${Value} value=${result.value} wanted />`;
-  return html`<span class="bad">${result.error ? `${shortType(result.error.type)}${result.error.message && `: ${result.error.message}`}` : result.reason ?? result.type}</span>`;
+  return html`<span class="bad">${result.error ? errorText(result.error) : result.reason ?? result.type}</span>`;
 }
 
 /** The charts of both runs: equal metrics are lines of one chart. */

@@ -66,7 +66,7 @@ function Row({ run, median, selected, choose }) {
   return html`<div class=${selected ? "row chosen" : "row"} role="listitem">
     <input type="checkbox" aria-label=${`Select run ${run.runId}`} checked=${selected} onChange=${() => choose([run], !selected)} />
     <a href=${href("run", [run.runId])}>
-      <span class="what"><i class=${`state ${run.status}`} role="img" aria-label=${run.status} title=${run.status}></i><b>${run.target}</b> <span class="quiet">${run.arguments ?? ""}${Object.entries(run.labels ?? {}).map((pair) => ` · ${pair.join("=")}`)}${run.by && ` · ${run.by}`}${run.priority !== undefined && !over && ` · priority ${run.priority}`}</span></span>
+      <span class="what"><i class=${`state ${run.status}`} role="img" aria-label=${run.status} title=${run.status}></i><b>${nameOf(run)}</b> <span class="quiet">${run.arguments ?? ""}${Object.entries(run.labels ?? {}).map((pair) => ` · ${pair.join("=")}`)}${starterOf(run) && ` · ${starterOf(run)}`}${run.priority !== undefined && !over && ` · priority ${run.priority}`}</span></span>
       <span class=${`why ${run.question ? "wait" : run.status === "cancelled" ? "quiet" : "bad"}`}>${run.question ?? run.error ?? ""}${run.call && html` <span class="quiet" title=${run.call}>in ${run.call}</span>`}</span>
       ${run.startsAt ? html`<span class="took quiet" title=${`starts ${due(run.startsAt)}`}>in ${duration(Math.max(0, run.startsAt - now.value))}</span>`
         : idle ? html`<span class="took quiet" title=${run.status === "queued" ? "queued for so long" : "started so long ago, and waits for an answer"}>waits ${ago(all)}</span>`
@@ -99,4 +99,12 @@ function useKeys() {
     addEventListener("keydown", press);
     return () => removeEventListener("keydown", press);
   }, []);
+}
+
+/** All commands of a crontab are runs of one workflow, so they are called like their schedules. */
+function nameOf(run) { return (run.module === "coflux.shell" && run.schedule) || run.target; }
+
+/** The person or schedule that has started a run, unless its name says so. */
+function starterOf(run) {
+  return run.by ?? ([nameOf(run), `${run.module}/${run.target}`].includes(run.schedule) ? "" : run.schedule ?? "");
 }

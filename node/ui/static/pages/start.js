@@ -2,6 +2,7 @@
 
 import { get, insist, sentence, topic } from "../api.js";
 import { Field, encode, kindOf, typed } from "../fields.js";
+import { tell } from "../later.js";
 import { useLive } from "../live.js";
 import { plainJSON } from "../plain.js";
 import { useLack } from "../rights.js";
@@ -84,6 +85,7 @@ function Form({ workspace, module, target, parameters, before, recurring }) {
     try {
       const namedArguments = Object.fromEntries(Object.entries(given).map(([name, text]) => [name, ["json", text]]));
       const run = await insist("/api/submit_workflow", { workspaceId: workspace, module, target, arguments: [], namedArguments });
+      if (run.warning) tell("Warning", `${run.warning}.`);
       location.hash = href("run", [run.runId]);
     } catch (error) {
       const field = Object.keys(error.details ?? {}).map((key) => key.match(/^namedArguments\.(.*)$/)?.[1]).find(Boolean);

@@ -9,7 +9,7 @@ import { html } from "../view.js";
 import { Again } from "./again.js";
 import { outcome } from "./details.js";
 import { Items } from "./streams.js";
-import { Assets, Images, Value, shortFile, shortType } from "./value.js";
+import { Assets, Images, Value, errorText, shortFile } from "./value.js";
 
 /** root is the document of step 1, null until it is read. choose(step) selects a step in the timeline. */
 export function Answer(all) {
@@ -53,7 +53,7 @@ function Cause({ workspace, run, step, like, same, all, choose }) {
   const { error, reason, status } = step.last;
   const frame = error?.frame;
   const cancelled = status === "cancelled" && /^cancelled/.test(reason ?? "") ? reason : "";
-  const title = error ? `${shortType(error.type)}${error.message && `: ${error.message}`}` : cancelled ? `C${cancelled.slice(1)}` : status === "cancelled" ? "Cancelled" : `${step.name} has no result`;
+  const title = error ? errorText(error) : cancelled ? `C${cancelled.slice(1)}` : status === "cancelled" ? "Cancelled" : `${step.name} has no result`;
   const where = same > 1 ? `The same error in ${same} of ${count(all, `${step.name} step`)}, first in ${step.call}` : step.number === 1 ? "In the workflow itself" : `In ${step.call}, step ${step.number}`;
   return html`<div class=${`answer ${status}`}><div>
       <h2>${title}</h2>

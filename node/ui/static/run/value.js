@@ -53,7 +53,7 @@ export function Failure({ error }) {
     parts.at(-1).frames.push(f);
   }
   return html`<div class="failure">
-    <pre class="bad"><b>${shortType(error.type)}</b>${error.message && `: ${error.message}`}</pre>
+    <pre class="bad">${errorText(error)}</pre>
     ${parts.map(({ library, frames }, i) => (library && parts.length > 1
       ? html`<details key=${i}><summary class="quiet">${count(frames.length, "line")} in ${shortFile(frames[0].file)}</summary>${frames.map((f, n) => html`<${Frame} key=${n} ...${f} />`)}</details>`
       : frames.map((f, n) => html`<${Frame} key=${`${i}.${n}`} ...${f} />`)))}
@@ -69,8 +69,10 @@ function Frame({ file, line, name, code }) {
   return html`<pre title=${file}><span class="quiet">${shortFile(file)}:${line}${name && ` in ${name}`}</span>${code && `\n  ${code}`}</pre>`;
 }
 
-/** A type without its module, if that says nothing. */
-export function shortType(type) { return type.replace(/^builtins\./, ""); }
+/** The last line of a traceback. An error that no exception has caused is its message alone. */
+export function errorText({ type, message }) {
+  return type === "internal" && message ? message : `${type.replace(/^builtins\./, "")}${message ? `: ${message}` : ""}`;
+}
 
 export function shortFile(file) { return file.split("/").slice(-2).join("/"); }
 
