@@ -299,7 +299,7 @@ func (w *watcher) nameOf(workspace string) string {
 func describe(r *state.Result) string {
 	text := r.Reason
 	if r.Error != nil {
-		text = r.Error.Type[strings.LastIndexByte(r.Error.Type, '.')+1:] + ": " + r.Error.Message
+		text = r.Error.Summary()
 	}
 	if text == "" {
 		text = r.Type.String()

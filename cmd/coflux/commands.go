@@ -83,7 +83,7 @@ func startCommands() []command {
 			make: func() options { return &manifestsArchiveOptions{} }},
 		{name: "sdk install", short: "Install the Python package coflux, for editors, scripts, tests and notebooks", long: sdkInstallHelp,
 			make: func() options { return &sdkInstallOptions{} }},
-		{name: "dev", args: "[--run MODULE TARGET [ARGUMENT...]]", short: "Start a mesh on this machine, to try things or for one run", max: -1,
+		{name: "dev", args: "[--run MODULE/TARGET [ARGUMENT...]]", short: "Start a mesh on this machine, to try things or for one run", max: -1,
 			long: devHelp, make: func() options { return &devOptions{} }},
 	}
 }

@@ -1,14 +1,17 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// dataTable is the beginning of a DataFrame, as Python has put it beside the value.
+// dataTable is the beginning of a table. That of a DataFrame was put beside the value by Python.
 type dataTable struct {
 	Columns []json.RawMessage   `json:"columns"`
 	Rows    [][]json.RawMessage `json:"rows"`
@@ -16,22 +19,118 @@ type dataTable struct {
 	Width   int                 `json:"width"` // columns
 }
 
-// dataTableOf gives the table that a result is, nil for anything else.
-func dataTableOf(r *client.Result) *dataTable {
+// shownRows is how many of a list of dicts a terminal gets, as of a DataFrame.
+const shownRows = 100
+
+// printForPeople shows a result on a terminal if JSON would hide what it is: a table, a text of several lines, or a dict that has one of them.
+// It says whether it has done so. Programs get every value as JSON.
+func (a *app) printForPeople(ctx context.Context, c *client.Client, head string, r *client.Result) (shown bool, err error) {
 	for r.Result != nil {
 		r = r.Result
 	}
-	var data struct {
-		Type  string     `json:"type"`
-		Table *dataTable `json:"table"`
+	if !a.stdoutTTY || a.json() || r.Value == nil {
+		return false, nil
 	}
-	if r.Value == nil || json.Unmarshal(r.Value.Data, &data) != nil || data.Type != "ref" {
-		return nil
+	render, data, err := rendererOf(ctx, c, r.Value)
+	if err != nil {
+		return true, err
 	}
-	return data.Table
+	value, _ := decodeNumbers(data) // the caller reports what is not JSON
+	pairs := dictItems(value)
+	if pairs == nil {
+		pairs = []any{"", value}
+	}
+	for i := 1; i < len(pairs); i += 2 {
+		shown = shown || render.table(pairs[i]) != nil || isLines(pairs[i])
+	}
+	if !shown {
+		return false, nil
+	}
+	fmt.Fprint(a.stdout, head)
+	for i := 0; i < len(pairs) && err == nil; i += 2 {
+		name, part := printable(render.cell(pairs[i])), pairs[i+1]
+		table := render.table(part)
+		if table == nil && !isLines(part) {
+			fmt.Fprintf(a.stdout, "%s: %s\n", name, render.any(part))
+			continue
+		}
+		if name != "" {
+			fmt.Fprintf(a.stdout, "%s:\n", name)
+		}
+		if text, ok := part.(string); ok {
+			fmt.Fprintln(a.stdout, printable(strings.TrimRight(text, "\n")))
+		} else {
+			err = a.printDataTable(table)
+		}
+		if i+2 < len(pairs) {
+			fmt.Fprintln(a.stdout)
+		}
+	}
+	return true, cmp.Or(err, render.err)
 }
 
-// printDataTable shows a table to a person: as many columns as the terminal has room for. Programs get the value as it is.
+func isLines(v any) bool {
+	text, _ := v.(string)
+	return strings.Contains(strings.TrimRight(text, "\n"), "\n")
+}
+
+// dictItems are the keys and values of a dict in turn, nil for any other value.
+func dictItems(v any) []any {
+	m, _ := v.(map[string]any)
+	if items, _ := m["items"].([]any); m["type"] == "dict" && len(items) > 0 && len(items)%2 == 0 {
+		return items
+	}
+	return nil
+}
+
+// cell is a text without its quotes, and any other value as JSON.
+func (r *renderer) cell(v any) string {
+	if text, ok := v.(string); ok {
+		return text
+	}
+	return oneLine(r.any(v))
+}
+
+// table gives the table that a value is: a DataFrame, or a list of several dicts with the same keys and nothing nested. It is nil for anything else.
+func (r *renderer) table(v any) *dataTable {
+	var t *dataTable
+	if m, ok := v.(map[string]any); ok && m["type"] == "ref" {
+		if data, err := json.Marshal(m["table"]); err != nil || json.Unmarshal(data, &t) != nil {
+			return nil
+		}
+		return t
+	}
+	list, _ := v.([]any)
+	if len(list) < 2 {
+		return nil
+	}
+	t = &dataTable{Total: len(list)}
+	for n, record := range list {
+		var columns, row []json.RawMessage
+		for pair := range slices.Chunk(dictItems(record), 2) {
+			value := "null"
+			if n < shownRows { // a value may have to be loaded
+				value = r.any(pair[1])
+			}
+			if value[0] == '{' || value[0] == '[' {
+				return nil
+			}
+			columns, row = append(columns, json.RawMessage(r.any(pair[0]))), append(row, json.RawMessage(value))
+		}
+		if n == 0 {
+			t.Columns = columns
+		}
+		if len(columns) == 0 || !slices.EqualFunc(columns, t.Columns, slices.Equal) {
+			return nil
+		}
+		if n < shownRows {
+			t.Rows = append(t.Rows, row)
+		}
+	}
+	return t
+}
+
+// printDataTable shows a table to a person: as many columns as the terminal has room for.
 func (a *app) printDataTable(t *dataTable) error {
 	rows := [][]string{cellTexts(t.Columns)}
 	for _, row := range t.Rows {

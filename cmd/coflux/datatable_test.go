@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -9,27 +10,35 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-func TestATableOnATerminal(t *testing.T) {
+// On a terminal, tables and texts look like what they are. For the other values, and in a pipe, the caller prints JSON.
+func TestResultsOnATerminal(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()
 	defer n.Close()
-	a, stdout, _ := terminalApp(n, 24)
-	value := func(data string) *client.Result {
-		return &client.Result{Type: client.ResultValue, Result: &client.Result{Type: client.ResultValue, Value: &client.Value{Type: "raw", Data: json.RawMessage(data)}}}
-	}
-	table := dataTableOf(value(`{"type":"ref","index":0,"table":{"columns":["region","revenue"],"rows":[["eu",0.5],[null,12],["two\nlines",true]],"total":1200,"width":2}}`))
-	if table == nil {
-		t.Fatal("the table was not found")
-	}
-	if err := a.printDataTable(table); err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff("region     revenue\neu         0.5\n           12\ntwo lines  true\n3 of 1200 rows\n", plainText(stdout.String())); diff != "" {
-		t.Error(diff)
-	}
-	for _, other := range []string{`{"type":"ref","index":0}`, `[1]`, `"text"`, `null`} {
-		if dataTableOf(value(other)) != nil {
-			t.Errorf("%s is a table", other)
+	const frame = `{"type":"ref","index":0,"table":{"columns":["region","revenue"],"rows":[["eu",0.5],[null,12],["two\nlines",true]],"total":1200,"width":2}}`
+	const table = "region     revenue\neu         0.5\n           12\ntwo lines  true\n3 of 1200 rows\n"
+	dict := func(items string) string { return `{"type":"dict","items":[` + items + `]}` }
+	for data, want := range map[string]string{
+		frame:                   table,
+		`"one\n\u001b[2Jtwo\n"`: "one\n\\x1b[2Jtwo\n",
+		dict(`"stores",` + frame + `,"total",3.5,7,"text"`):                                                    "stores:\n" + table + "\ntotal: 3.5\n7: \"text\"\n",
+		"[" + dict(`"n",1,"day",{"type":"date","value":"2026-01-02"}`) + "," + dict(`"n",22,"day",null`) + "]": "n   day\n1   2026-01-02\n22\n",
+		"[" + strings.Repeat(dict(`"n",1`)+",", 149) + dict(`"n",1`) + "]":                                     "n\n" + strings.Repeat("1\n", 100) + "100 of 150 rows\n",
+		"[" + dict(`"a",1`) + "," + dict(`"b",1`) + "]":                                                        "",
+		"[" + dict(`"a",[1]`) + "," + dict(`"a",[2]`) + "]":                                                    "",
+		dict(`"a",1`): "", `{"type":"ref","index":0}`: "", `[1,2]`: "", `"text\n"`: "", `null`: "", `{`: "",
+	} {
+		result := &client.Result{Type: client.ResultCached, Result: &client.Result{Type: client.ResultValue, Value: &client.Value{Type: "raw", Data: json.RawMessage(data)}}}
+		a, stdout, _ := terminalApp(n, 24)
+		if shown, err := a.printForPeople(t.Context(), nil, "", result); err != nil || shown != (want != "") {
+			t.Errorf("%.80s: shown %v, %v", data, shown, err)
+		}
+		if diff := cmp.Diff(want, plainText(stdout.String())); diff != "" {
+			t.Errorf("%.80s: %s", data, diff)
+		}
+		a.stdoutTTY = false
+		if shown, _ := a.printForPeople(t.Context(), nil, "", result); shown {
+			t.Errorf("%.80s: a pipe does not get JSON", data)
 		}
 	}
 }

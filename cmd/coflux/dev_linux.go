@@ -20,10 +20,10 @@ import (
 const devHelp = `
 Starts real nodes on loopback, with their state in a temporary directory, and waits until the mesh is ready.
 
-With --run, it runs the workflow TARGET of MODULE, shows its steps and its output, and stops the mesh again. The exit status is 0 if
+With --run, it serves MODULE, runs its workflow TARGET, shows its steps and its output, and stops the mesh again. The exit status is 0 if
 the workflow returned a value, and 1 if not. Without --run, the mesh stays up until Ctrl-C.
 
-  coflux dev --run shop report 2026-12             # the function report in shop.py
+  coflux dev --run shop/report 2026-12             # the function report in shop.py
   coflux dev --nodes 3 --path src --repo shop
 `
 
@@ -44,7 +44,7 @@ type devOptions struct {
 func (o *devOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.nodes, "nodes", 1, "start `N` nodes")
 	f.StringSliceVar(&o.repos, "repo", nil, "serve this `MODULE` (repeatable)")
-	f.StringVar(&o.module, "run", "", "serve this `MODULE`, run its workflow with the arguments that follow, and stop")
+	f.StringVar(&o.module, "run", "", "run the workflow `MODULE/TARGET` with the arguments that follow, and stop")
 	o.moduleOptions.AddFlags(f)
 	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` executions at once on each node; if not given: the default of a node")
 	f.IntVar(&o.basePort, "base-port", 0, "use the ports from `PORT` on, three for each node; if not given: free ones")
@@ -81,17 +81,17 @@ func (o *devOptions) run(ctx context.Context, a *app, args []string) error {
 	return err
 }
 
-// check splits the arguments behind --run MODULE, which may also be written MODULE/TARGET.
+// check splits the arguments behind --run MODULE/TARGET, which may also be written MODULE TARGET.
 func (o *devOptions) check(args []string) (target string, arguments []string, err error) {
 	if _, err := pyexec.SearchPath(o.path); err != nil {
 		return "", nil, err
 	}
 	if o.module == "" {
 		if len(args) > 0 {
-			return "", nil, fmt.Errorf("the argument %q is not expected: name what to run with --run MODULE TARGET ARGUMENTS", args[0])
+			return "", nil, fmt.Errorf("the argument %q is not expected: name what to run with --run MODULE/TARGET ARGUMENTS", args[0])
 		}
 		if len(o.repos) == 0 {
-			return "", nil, errors.New("nothing to serve: name a module with --repo MODULE, or run a workflow with --run MODULE TARGET ARGUMENTS")
+			return "", nil, errors.New("nothing to serve: name a module with --repo MODULE, or run a workflow with --run MODULE/TARGET ARGUMENTS")
 		}
 		return "", nil, nil
 	}
@@ -102,7 +102,7 @@ func (o *devOptions) check(args []string) (target string, arguments []string, er
 		o.module, args = module, append([]string{t}, args...)
 	}
 	if len(args) == 0 {
-		return "", nil, fmt.Errorf("the workflow is missing: --run %s TARGET ARGUMENTS", o.module)
+		return "", nil, fmt.Errorf("the workflow is missing: --run %s/TARGET ARGUMENTS", o.module)
 	}
 	return args[0], args[1:], nil
 }
@@ -315,8 +315,11 @@ func (a *app) showRun(ctx context.Context, talk io.Writer, c *client.Client, wor
 	}
 	result := rootResult(doc, run)
 	if !result.OK() {
-		printFailure(a.stderr, result)
+		a.printFailure(result)
 		return errQuiet
+	}
+	if shown, err := a.printForPeople(ctx, c, "Result:\n", result); shown {
+		return err
 	}
 	text, err := a.resultText(ctx, c, result)
 	if err != nil {

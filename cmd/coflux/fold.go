@@ -232,6 +232,12 @@ func retriesNote(s *client.Step, attempt int) string {
 	for n := attempt - 1; n > 1 && s.Failed(n) != nil; n-- {
 		failed++
 	}
+	switch before.Type {
+	case client.ResultAbandoned:
+		last = "the loss of a node"
+	case client.ResultTimeout:
+		last = "a timeout"
+	}
 	if failed == 1 {
 		return "after " + last
 	}

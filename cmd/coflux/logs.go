@@ -103,6 +103,9 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 			d, err := c.Run(ctx, workspace, run)
 			return &d.Value, err
 		}}
+	if _, err := parseExecution(args[0]); strings.Contains(args[0], "/") {
+		return err
+	}
 	run, part, inside := strings.Cut(args[0], ":")
 	doc, err := p.load(ctx, run)
 	if err != nil {
@@ -158,7 +161,7 @@ func printEnd(w io.Writer, doc *client.Run, of string) error {
 		return err
 	}
 	if x, err := e.find(doc); err == nil && stateOf(x) == "failed" {
-		printFailure(w, x.Result)
+		fmt.Fprintln(w, printable(failureText(x.Result)))
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -234,6 +235,39 @@ func TestTreeOfRetries(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
+	}
+}
+
+func TestALossIsSaidInWords(t *testing.T) {
+	t.Parallel()
+	for kind, want := range map[string]string{"abandoned": "after the loss of a node", "timeout": "after a timeout"} {
+		doc := decodeRun(t, fakeRun(fakeStep("R1", 1, "retried", "null", "", `{"type":"`+kind+`","retry":2}`, valueOK)))
+		if got := retriesNote(doc.Steps["R1:1"], 2); got != want {
+			t.Errorf("%s: %q, want %q", kind, got, want)
+		}
+	}
+}
+
+// Ctrl-C leaves the run alone, and says how to watch it again and how to stop it.
+func TestAnInterruptedWaitSaysWhatToDo(t *testing.T) {
+	t.Parallel()
+	n := newFakeNode()
+	defer n.Close()
+	a, _, stderr := terminalApp(n, 24)
+	a.opts.host = n.Listener.Addr().String()
+	c, err := a.client()
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	if err := a.waitTree(ctx, c, "W1", "Rgood", nil); err != nil {
+		t.Fatal(err)
+	}
+	for _, said := range []string{oneLine(stderr.String()), detached(ctx, "Rgood", ctx.Err()).Error()} {
+		if !strings.Contains(said, "'coflux runs inspect --wait Rgood'") || !strings.Contains(said, "'coflux runs cancel Rgood' stops it") {
+			t.Error(said)
+		}
 	}
 }
 

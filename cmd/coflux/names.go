@@ -100,8 +100,15 @@ func (a *app) workflowOf(ctx context.Context, word string) (module, name string,
 	case 1:
 		return found[0], word, nil
 	case 0:
+		refusal, all := notFound("there is no workflow "+word), "'coflux workflows' lists them"
+		if targets := slices.Sorted(maps.Keys(doc.Value[word])); len(targets) > 0 {
+			return "", "", &hintError{refusal, fmt.Sprintf("%s is a module: name one of its workflows, such as %s/%s. %s", word, word, targets[0], all)}
+		}
+		if why := importFailure(ctx, c, ""); why != "" {
+			all += ", but " + why
+		}
 		slices.Sort(names)
-		return "", "", didYouMean(notFound("there is no workflow "+word), word, names, "'coflux workflows' lists them")
+		return "", "", didYouMean(refusal, word, names, all)
 	}
 	return "", "", &hintError{fmt.Errorf("%d modules have a workflow %s", len(found), word), "write " + strings.Join(found, "/"+word+" or ") + "/" + word}
 }

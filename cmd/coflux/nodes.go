@@ -134,7 +134,7 @@ func (a *app) printStanding(doc client.Nodes) {
 	}
 }
 
-// importFailure says on which node a module failed to import, and why; "" if the nodes report no such failure.
+// importFailure says on which node a module failed to import, and why; "" if the nodes report no such failure. Without a name, any module counts.
 func importFailure(ctx context.Context, c *client.Client, module string) string {
 	doc, err := c.Nodes(ctx)
 	if err != nil {
@@ -142,8 +142,8 @@ func importFailure(ctx context.Context, c *client.Client, module string) string 
 	}
 	for _, n := range doc.Value.Nodes {
 		for _, m := range n.Modules {
-			if m.Name == module && m.Error != nil {
-				return fmt.Sprintf("the module %s failed to import on the node %s: %s", module, n.Name, strings.TrimSpace(*m.Error))
+			if (m.Name == module || module == "") && m.Error != nil {
+				return fmt.Sprintf("the module %s failed to import on the node %s: %s", m.Name, n.Name, strings.TrimSpace(*m.Error))
 			}
 		}
 	}
@@ -161,11 +161,11 @@ func moduleErrors(nodes []client.Node) string {
 			if m.Error == nil {
 				continue
 			}
-			state := "not served"
+			state, why := "not served", strings.TrimSuffix(strings.TrimSpace(*m.Error), "; the last good code keeps serving")
 			if m.Serving {
 				state = "the last good code is served"
 			}
-			fmt.Fprintf(&b, "\n%s: module %s failed to load (%s):\n  %s\n", n.Name, m.Name, state, strings.ReplaceAll(strings.TrimSpace(*m.Error), "\n", "\n  "))
+			fmt.Fprintf(&b, "\n%s: module %s failed to load (%s):\n  %s\n", n.Name, m.Name, state, strings.ReplaceAll(why, "\n", "\n  "))
 		}
 	}
 	return printable(b.String())

@@ -123,7 +123,7 @@ func (a *app) waitStep(ctx context.Context, c *client.Client, workspace string, 
 	}
 	_, x := doc.Steps[e.stepID()].Latest()
 	if !x.Result.OK() {
-		printFailure(a.stderr, x.Result)
+		a.printFailure(x.Result)
 		return errQuiet
 	}
 	if root := rootResult(doc, e.run); root != nil && !root.OK() {

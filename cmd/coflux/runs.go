@@ -85,7 +85,7 @@ func (o *runsInspectOptions) step(ctx context.Context, a *app, c *client.Client,
 		return err
 	}
 	if stateOf(x) == "failed" {
-		printFailure(a.stderr, x.Result)
+		a.printFailure(x.Result)
 	}
 	return errQuiet
 }
@@ -104,7 +104,7 @@ func (a *app) inspect(ctx context.Context, c *client.Client, workspace, run stri
 			return err
 		}
 		if over {
-			printFailure(a.stderr, root)
+			a.printFailure(root)
 		}
 		return errQuiet
 	case over:
@@ -163,6 +163,11 @@ func parseExecution(s string) (execution, error) {
 	parts := strings.Split(s, ":")
 	e := execution{run: parts[0]}
 	bad := fmt.Errorf("%q is not of the form RUN, RUN:STEP or RUN:STEP:ATTEMPT", s)
+	if meant := strings.ReplaceAll(s, "/", ":"); meant != s {
+		if _, err := parseExecution(meant); err == nil {
+			return e, &hintError{bad, "did you mean " + meant + "?"}
+		}
+	}
 	if !lone.MatchString(e.run) || len(parts) > 3 {
 		return e, bad
 	}
@@ -246,8 +251,8 @@ func (o *runsResultOptions) run(ctx context.Context, a *app, args []string) erro
 }
 
 func (a *app) printResult(ctx context.Context, c *client.Client, r *client.Result, e execution) error {
-	if t := dataTableOf(r); t != nil && a.stdoutTTY {
-		return a.printDataTable(t)
+	if shown, err := a.printForPeople(ctx, c, "", r); shown {
+		return err
 	}
 	text, err := a.resultText(ctx, c, r)
 	if err != nil {

@@ -20,7 +20,8 @@ import (
 
 const runHelp = `
 The file becomes a deployment that has its name, as by 'coflux deploy'. Then the command does what 'coflux submit' does with its workflow, and takes
-the same arguments and flags. Files beside it are not sent. Schedules in the file do not start: use 'coflux deploy' for them.
+the same arguments and flags. If the file has several workflows, name one after it: 'coflux run shop.py report 2026-12'.
+Files beside it are not sent. Schedules in the file do not start: use 'coflux deploy' for them.
 
 The packages that it needs stand in a comment at its top, as in other tools for single files:
 
@@ -55,9 +56,9 @@ func (o *runScriptOptions) run(ctx context.Context, a *app, args []string) error
 	if err != nil {
 		return p.missing(err)
 	}
-	workflow, err := o.choose(ctx, c, workspace, p.name)
+	workflow, arguments, err := o.choose(ctx, c, workspace, p.name, args[1:])
 	if err == nil {
-		err = o.submit.run(ctx, a, append([]string{p.name + "/" + workflow}, args[1:]...))
+		err = o.submit.run(ctx, a, append([]string{p.name + "/" + workflow}, arguments...))
 	}
 	if err != nil && !o.submit.begun && !errors.As(err, new(*client.LostError)) && d.Changed && d.Version == 1 {
 		_ = c.RemoveDeployment(ctx, workspace, p.name) // otherwise nodes would serve code that has never run, until others need the room
@@ -65,7 +66,10 @@ func (o *runScriptOptions) run(ctx context.Context, a *app, args []string) error
 	return err
 }
 
-var moduleName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+var (
+	moduleName   = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+	withWorkflow = regexp.MustCompile(`(\w+\.py)[:/](\w+)$`)
+)
 
 // readScript packs a single file.
 func readScript(file string) (*project, error) {
@@ -74,8 +78,8 @@ func readScript(file string) (*project, error) {
 		return nil, err
 	}
 	dir, base := filepath.Split(file)
-	if path, workflow, ok := strings.Cut(base, ".py:"); ok {
-		return nil, fmt.Errorf("%s is no file: use --workflow %s %s.py", base, workflow, path)
+	if parts := withWorkflow.FindStringSubmatch(file); parts != nil {
+		return nil, fmt.Errorf("%s is no file: name the workflow after it, as in '%s %s'", parts[0], parts[1], parts[2])
 	}
 	name, isPython := strings.CutSuffix(base, ".py")
 	if !isPython || !moduleName.MatchString(name) {
@@ -126,21 +130,28 @@ func (p *project) displaces(d client.Deployment) error {
 	return nil
 }
 
-// choose finds the workflow that is meant.
-func (o *runScriptOptions) choose(ctx context.Context, c *client.Client, workspace, module string) (string, error) {
+// choose finds the workflow that is meant. The first argument may name it, unless the only workflow needs that word as an argument.
+func (o *runScriptOptions) choose(ctx context.Context, c *client.Client, workspace, module string, args []string) (workflow string, arguments []string, err error) {
 	if o.workflow != "" {
-		return o.workflow, nil
+		return o.workflow, args, nil
 	}
 	doc, err := c.Manifests(ctx, workspace)
 	if err != nil {
-		return "", fmt.Errorf("failed to get the workflows: %w", err)
+		return "", nil, fmt.Errorf("failed to get the workflows: %w", err)
 	}
-	switch all := slices.Sorted(maps.Keys(doc.Value[module])); len(all) {
+	all := slices.Sorted(maps.Keys(doc.Value[module]))
+	if len(args) > 0 && slices.Contains(all, args[0]) {
+		needed := slices.DeleteFunc(doc.Value[module][args[0]].Parameters, func(p client.Parameter) bool { return p.Default != nil || p.Optional })
+		if len(all) > 1 || len(args)-1+len(o.submit.named) >= len(needed) {
+			return args[0], args[1:], nil
+		}
+	}
+	switch len(all) {
 	case 0:
-		return "", fmt.Errorf("%s.py has no workflow: write @workflow() above a function, after 'from coflux import workflow'", module)
+		return "", nil, fmt.Errorf("%s.py has no workflow: write @workflow() above a function, after 'from coflux import workflow'", module)
 	case 1:
-		return all[0], nil
+		return all[0], args, nil
 	default:
-		return "", fmt.Errorf("%s.py has several workflows, %s: choose one with --workflow", module, strings.Join(all, ", "))
+		return "", nil, fmt.Errorf("%s.py has several workflows, %s: name one after the file, as in '%s.py %s'", module, strings.Join(all, ", "), module, all[0])
 	}
 }

@@ -188,8 +188,8 @@ func resultNote(r *client.Result) string {
 		if r.Error == nil {
 			return "error"
 		}
-		message, _, _ := strings.Cut(r.Error.Message, "\n")
-		return r.Error.TypeName() + ": " + message
+		line, _, _ := strings.Cut(r.Error.Text(), "\n")
+		return line
 	case client.ResultCached:
 		return "(cached)"
 	case client.ResultCancelled:

@@ -21,7 +21,8 @@ import (
 
 // valuesHelp documents the form of jsonText.
 const valuesHelp = `
-Values are printed as JSON. What JSON does not have is printed like this:
+A terminal shows a DataFrame and a list of dicts as a table, and a text of several lines as it is, also within a dict. All other values, and all
+values in a pipe or a file, are printed as JSON. What JSON does not have is printed like this:
 
   tuple, set               a list
   date, time, datetime     text: "2026-12-17T10:00:00+00:00"
@@ -43,6 +44,18 @@ func jsonText(ctx context.Context, c *client.Client, v *client.Value) (string, e
 	if v == nil {
 		return "null", nil
 	}
+	r, data, err := rendererOf(ctx, c, v)
+	if err != nil {
+		return "", err
+	}
+	if len(data) == 0 {
+		return "null", nil
+	}
+	return r.render(data)
+}
+
+// rendererOf gives the encoded data of a value, and the renderer for it.
+func rendererOf(ctx context.Context, c *client.Client, v *client.Value) (r *renderer, data []byte, err error) {
 	load := func(key string) ([]byte, error) {
 		data, err := c.Blob(ctx, key)
 		if err != nil {
@@ -50,17 +63,11 @@ func jsonText(ctx context.Context, c *client.Client, v *client.Value) (string, e
 		}
 		return data, err
 	}
-	data := []byte(v.Data)
+	data = v.Data
 	if v.Type == "blob" {
-		var err error
-		if data, err = load(v.Key); err != nil {
-			return "", err
-		}
+		data, err = load(v.Key)
 	}
-	if len(data) == 0 {
-		return "null", nil
-	}
-	return (&renderer{refs: v.References, load: load}).render(data)
+	return &renderer{refs: v.References, load: load}, data, err
 }
 
 // inPython says how Python gets the result of a run, if JSON does not have all of it: a table, an object, bytes; "" otherwise.

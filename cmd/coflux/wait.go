@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -48,7 +47,7 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, workspace, run stri
 	if result.OK() {
 		return nil
 	}
-	printFailure(a.stderr, result)
+	a.printFailure(result)
 	return errQuiet
 }
 
@@ -59,7 +58,7 @@ func (a *app) printOutcome(ctx context.Context, c *client.Client, workspace, run
 	case err != nil:
 		return detached(ctx, run, err)
 	case !result.OK():
-		printFailure(a.stderr, result)
+		a.printFailure(result)
 		return errQuiet
 	}
 	if stream := streamOf(result); stream != "" {
@@ -146,7 +145,7 @@ func detached(ctx context.Context, run string, err error) error {
 		}
 		return &hintError{err, fmt.Sprintf("run %s goes on without this command; when a node answers again, 'coflux runs inspect --wait %s' waits for it", run, run)}
 	}
-	return outcomeError{fmt.Errorf("interrupted: run %s goes on; 'coflux runs inspect --wait %s' waits for it again", run, run)}
+	return outcomeError{fmt.Errorf("interrupted: run %s goes on; 'coflux runs inspect --wait %s' waits for it again, and 'coflux runs cancel %s' stops it", run, run, run)}
 }
 
 // waitTree shows the live tree until every step's latest attempt has a result.
@@ -156,7 +155,7 @@ func (a *app) waitTree(ctx context.Context, c *client.Client, workspace, run str
 	defer stop()
 	doc, err := a.watch(ctx, c, workspace, run, a.newTreeView(run, live), allDone)
 	if err != nil && ctx.Err() != nil {
-		a.say("Detached. Workflow still running.")
+		a.say("Detached. Workflow still running: 'coflux runs inspect --wait %s' watches it again, and 'coflux runs cancel %s' stops it.", run, run)
 		return nil
 	}
 	if err != nil {
@@ -176,12 +175,11 @@ func (a *app) concludeTree(ctx context.Context, c *client.Client, run string, do
 		return nil
 	}
 	if !root.OK() {
-		printFailure(a.stderr, root)
+		a.printFailure(root)
 		return errQuiet
 	}
-	if t := dataTableOf(root); t != nil && a.stdoutTTY {
-		fmt.Fprintln(a.stdout, "Result:")
-		return a.printDataTable(t)
+	if shown, err := a.printForPeople(ctx, c, "Result:\n", root); shown {
+		return err
 	}
 	if text, err := a.resultText(ctx, c, root); err == nil && text != "null" {
 		fmt.Fprintf(a.stdout, "Result: %s\n", printable(text))
@@ -282,9 +280,13 @@ func (a *app) watch(ctx context.Context, c *client.Client, workspace, run string
 	}
 }
 
-// printFailure tells why a run failed, as Python would.
-func printFailure(w io.Writer, r *client.Result) {
-	fmt.Fprintln(w, printable(failureText(r)))
+// printFailure tells why a run failed, as Python would. On a terminal, the calls inside libraries are folded; 'coflux logs' has all of them.
+func (a *app) printFailure(r *client.Result) {
+	text := failureText(r)
+	if a.stderrTTY && r.Type == client.ResultError {
+		text = r.Error.Folded()
+	}
+	fmt.Fprintln(a.stderr, printable(text))
 }
 
 // failureText is the traceback and message of an error, or the outcome in words.

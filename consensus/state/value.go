@@ -1,5 +1,7 @@
 package state
 
+import "strings"
+
 // Value is an argument, a result or another value of user code: JSON text kept exactly as it was written, or the
 // key of a blob that holds it, with the things it refers to.
 type Value struct {
@@ -157,4 +159,12 @@ type Frame struct {
 	Line int    `codec:"l"`
 	Name string `codec:"n"`
 	Code string `codec:"c,omitempty"`
+}
+
+// Summary is the name of the exception without its module, and its message. An error that no exception has caused is its message alone.
+func (e *Error) Summary() string {
+	if e.Type == "internal" {
+		return e.Message
+	}
+	return e.Type[strings.LastIndexByte(e.Type, '.')+1:] + ": " + strings.TrimSpace(e.Message)
 }

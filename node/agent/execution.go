@@ -283,7 +283,7 @@ func (e *execution) result(r pyexec.Result) (state.Result, error) {
 func (e *execution) where() string {
 	place := "run " + e.run
 	if id, ok := state.ParseExecutionID(e.id); ok && id.Step > 1 {
-		place = fmt.Sprintf("step %d", id.Step)
+		place = fmt.Sprintf("step %s:%d", e.run, id.Step) // as commands take it
 	}
 	call := e.assign.Target
 	if e.assign.Items == 0 {

@@ -44,7 +44,7 @@ func BriefOf(v *state.View, run string, root, last *state.Execution) (b Brief) {
 		return b
 	}
 	if e := last.Result.Error; e != nil {
-		b.Error = brief.FirstLine(e.Type[strings.LastIndexByte(e.Type, '.')+1:] + ": " + strings.TrimSpace(e.Message))
+		b.Error = brief.FirstLine(e.Summary())
 		b.Error = strings.TrimSuffix(b.Error, ": ")
 		if origin := scheduler.Origin(v, run); origin != nil && origin.Step > 1 {
 			if step := v.Step(origin.ID().StepID()); step != nil {

@@ -77,7 +77,7 @@ func Words(names, v *state.View, run string) string {
 		}
 		text := e.Result.Reason
 		if e.Result.Error != nil {
-			text = e.Result.Error.Type[strings.LastIndexByte(e.Result.Error.Type, '.')+1:] + ": " + e.Result.Error.Message
+			text = e.Result.Error.Summary()
 		}
 		errors += w.line(text)
 	}

@@ -139,6 +139,26 @@ func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 	}
 }
 
+// TestSubmissionAfterARepair: a submission waits for the repair of a module that could never be imported.
+func TestSubmissionAfterARepair(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	m := newMesh(t)
+	m.write("versions.py", "undefined\n")
+	n := m.add("--repo", "flows", "--repo", "versions", "--reload")
+	m.ready()
+	for _, name := range []string{"versions/version", "version"} {
+		if o := n.cli("submit", name, "a", ""); o.status != 2 || !strings.Contains(o.stderr, "the module versions failed to import on the node n1: NameError") {
+			t.Errorf("before the repair: %s", o)
+		}
+	}
+	m.write("versions.py", versioned("one"))
+	n.said("one", "submit", "--result", "versions/version", "a", "")
+	if o := n.cli("submit", "versions", "version"); o.status != 2 || !strings.Contains(o.stderr, "such as versions/") {
+		t.Errorf("the name of a module: %s", o)
+	}
+}
+
 // TestBrokenModule has a module that cannot be imported: the others are served, and node and command line say why.
 func TestBrokenModule(t *testing.T) {
 	t.Parallel()

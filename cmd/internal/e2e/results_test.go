@@ -39,6 +39,37 @@ func TestResultsAreShownAsWhatTheyAre(t *testing.T) {
 	page.is("undefined", `typeof top.bad`)
 }
 
+const needy = `
+from coflux import task, workflow
+
+
+@task(secrets=("NO_SUCH_SECRET",))
+def rate(currency):
+    return 1
+
+
+@workflow()
+def total():
+    return rate("USD")
+`
+
+// TestAFailureNamesItsStep as commands take it. A missing secret is not called an internal error.
+func TestAFailureNamesItsStep(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	m := newMesh(t)
+	m.write("needy.py", needy)
+	n := m.add("--repo", "needy")
+	m.ready()
+	o := n.cli("submit", "needy/total")
+	if want := `in rate("USD"), step ` + strings.TrimSpace(o.stdout) + ":2, on node n1:\nthe workspace default has no secret"; !strings.Contains(o.stderr, want) {
+		t.Errorf("%s\nwant %q", o, want)
+	}
+	if o := n.cli("runs", "list"); !strings.Contains(o.stdout, "  the workspace default has no secret") {
+		t.Errorf("the list: %s", o)
+	}
+}
+
 const visits = `
 from coflux import task, workflow
 

@@ -2,11 +2,17 @@ package client
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
 // Traceback is the error as Python prints it.
-func (f *Failure) Traceback() string {
+func (f *Failure) Traceback() string { return f.traceback(false) }
+
+// Folded is the traceback with one line in the place of each series of calls inside libraries. Its last call stays, because that one has raised the error.
+func (f *Failure) Folded() string { return f.traceback(true) }
+
+func (f *Failure) traceback(fold bool) string {
 	if f == nil {
 		return "error"
 	}
@@ -14,14 +20,30 @@ func (f *Failure) Traceback() string {
 	if len(f.Frames) > 0 {
 		b.WriteString("Traceback (most recent call last):\n")
 	}
-	for _, frame := range f.Frames {
-		b.WriteString(frameText(frame))
+	fold = fold && slices.ContainsFunc(f.Frames, Frame.own)
+	for i := 0; i < len(f.Frames); i++ {
+		end := i
+		for fold && end < len(f.Frames) && f.Frames[end].File != "" && !f.Frames[end].own() {
+			end++
+		}
+		if hidden := end - 1 - i; hidden > 1 {
+			fmt.Fprintf(&b, "  ... %d calls inside libraries ...\n", hidden)
+			i += hidden
+		}
+		b.WriteString(frameText(f.Frames[i]))
 	}
-	b.WriteString(f.TypeName())
-	if f.Message != "" {
-		b.WriteString(": " + f.Message)
+	return b.String() + f.Text()
+}
+
+// Text is the last line of the traceback. An error that no exception has caused is its message alone.
+func (f *Failure) Text() string {
+	switch {
+	case f.Message == "":
+		return f.TypeName()
+	case f.Type == "internal":
+		return f.Message
 	}
-	return b.String()
+	return f.TypeName() + ": " + f.Message
 }
 
 // frameText is a frame as Python prints it. One without a file is a line between two tracebacks, or names the step to which
