@@ -64,7 +64,7 @@ assert runs[0].result(60) == (orders[0], "Joe"), runs[0].result()
 try:
     runs[1].result(60)
 except shop.SoldOut as exc:
-    assert exc.order == orders[1] and "in pack(Order(" in str(exc.__cause__) and ", step 2" in str(exc.__cause__), exc.__cause__
+    assert exc.order == orders[1] and "in pack(Order(" in str(exc.__cause__) and ":2, on node" in str(exc.__cause__), exc.__cause__
 else:
     raise AssertionError("no exception")
 

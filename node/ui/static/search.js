@@ -72,6 +72,7 @@ function useEntries(workspace, pages, text) {
     ...["failed", "running", "waiting"].map((state) => ({ kind: "Page", name: `Runs that ${{ failed: "have failed", running: "are running", waiting: "wait for you" }[state]}`, more: state, to: href("runs", [], { q: state }) })),
     ...runs.map((r) => ({ kind: "Run", name: r.runId, more: `${r.target} ${r.arguments ?? ""} ${r.status} ${search}`, state: r.status, note: `${r.target}(${r.arguments ?? ""}) · ${ago(now.peek() - r.createdAt)}`, to: href("run", [r.runId]) })),
     ...(search ? [{ kind: "Runs", name: `All runs with ${search}`, to: href("runs", [], { q: search }) }] : []),
+    ...(search ? [{ kind: "Page", name: `Search the documentation for ${search}`, act: () => { location.href = `docs/search?${new URLSearchParams({ q: search })}`; } }] : []),
     { kind: "Page", name: "Documentation", more: "help", act: () => { location.href = "docs/"; } },
   ];
 }

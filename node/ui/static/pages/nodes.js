@@ -99,7 +99,7 @@ function Modules({ all }) {
 function Module({ module: m }) {
   const state = m.error ? (m.serving ? "its last good code serves" : "not served") : m.serving ? count(m.targets, "target") : "not served";
   return html`<li>${m.name} <span class="quiet">${state}</span>
-    ${m.error && html`<pre class="problem">${m.error.trim()}</pre>`}
+    ${m.error && html`<pre class="problem">${m.error.trim().replace("; the last good code keeps serving", "")}</pre>`}
     ${(m.refused ?? []).map((text) => html`<p class="wait">${text}</p>`)}</li>`;
 }
 

@@ -42,7 +42,7 @@ export function Inspector({ workspace, run, path, model, item }) {
 function Attempt({ attempt: a }) {
   const took = a.assignedAt ? duration((a.completedAt ?? now.value) - a.assignedAt) : `since ${clock(a.createdAt)}`;
   return html`<p class="attempt"><i class=${`state ${a.status}`} title=${a.status}></i><b>#${a.number}</b> <span>${took}${a.node && ` on ${a.node}`}${a.by && `, run again by ${a.by}`}</span>
-    <span class=${a.status === "failed" ? "bad" : ""}>${a.error ? a.error.type.split(".").pop() : a.status === "completed" ? "" : a.reason ?? a.status}</span>
+    <span class=${a.status === "failed" ? "bad" : ""}>${a.error ? a.error.type.split(".").pop().replace(/^internal$/, "failed") : a.status === "completed" ? "" : a.reason ?? a.status}</span>
     ${a.silentSince && html`<span class="wait">out of contact since ${clock(a.silentSince)}</span>`}</p>`;
 }
 
