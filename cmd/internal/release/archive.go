@@ -3,13 +3,19 @@ package main
 import (
 	"archive/tar"
 	"compress/gzip"
+	"context"
+	_ "embed"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 )
+
+// installScript lies beside the archives, and installs the right one.
+//
+//go:embed system/install.sh
+var installScript []byte
 
 // archive packs the programs with README and licence, and on Linux with the files of the service.
 func archive(p platform, programs []string, out string) (string, error) {
@@ -59,11 +65,8 @@ const systemDir = "cmd/internal/release/system"
 const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0"
 
 // systemPackage makes a .deb or .rpm of the programs in a directory.
-func systemPackage(p platform, kind, built, out string) (string, error) {
-	name := "coflux-node_" + version.Release + "_" + p.processor + "." + kind
-	file := filepath.Join(out, name)
-	cmd := exec.Command("go", "run", nfpm, "package", "--config", filepath.Join(systemDir, "nfpm.yaml"), "--packager", kind, "--target", file)
-	cmd.Env = append(os.Environ(), "RELEASE="+version.Release, "PROCESSOR="+p.processor, "BUILT="+built)
-	cmd.Stderr = os.Stderr
-	return file, cmd.Run()
+func (r release) systemPackage(ctx context.Context, p platform, kind, built string) (string, error) {
+	file := filepath.Join(r.scratch, "coflux-node_"+version.Release+"_"+p.processor+"."+kind)
+	return file, r.runGo(ctx, []string{"RELEASE=" + version.Release, "PROCESSOR=" + p.processor, "BUILT=" + built},
+		"run", "-trimpath", nfpm, "package", "--config", filepath.Join(systemDir, "nfpm.yaml"), "--packager", kind, "--target", file)
 }

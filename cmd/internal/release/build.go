@@ -1,11 +1,13 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
+	"slices"
+	"time"
 )
 
 // platform is a system and a processor that a release is made for, by the names of Go and of Python's wheels.
@@ -31,24 +33,42 @@ func platformNames() []string {
 	return names
 }
 
-// build compiles the programs of a platform into a directory and returns their files.
-func build(p platform, dir string) ([]string, error) {
-	names := []string{"coflux"}
+func (p platform) programs() []string {
 	if p.system == "linux" {
-		names = append(names, "coflux-node")
+		return []string{"coflux", "coflux-node"}
 	}
+	return []string{"coflux"}
+}
+
+// has tells whether a kind of package exists for the platform.
+func (p platform) has(kind string) bool {
+	return p.system == "linux" || kind == "wheel" || kind == "archive"
+}
+
+// build compiles the programs of a platform into a directory and returns their files.
+func (r release) build(ctx context.Context, p platform, dir string) ([]string, error) {
+	args := []string{"build", "-trimpath", "-ldflags", "-s -w", "-o", dir + string(filepath.Separator)}
 	var files []string
-	for _, name := range names {
-		file := filepath.Join(dir, name)
+	for _, name := range p.programs() {
+		args = append(args, "./cmd/"+name)
 		if p.system == "windows" {
-			file += ".exe"
+			name += ".exe"
 		}
-		cmd := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", file, "./cmd/"+name)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.system, "GOARCH="+p.processor)
-		if text, err := cmd.CombinedOutput(); err != nil {
-			return nil, fmt.Errorf("build %s: %w\n%s", name, err, strings.TrimSpace(string(text)))
-		}
-		files = append(files, file)
+		files = append(files, filepath.Join(dir, name))
 	}
-	return files, nil
+	return files, r.runGo(ctx, []string{"GOOS=" + p.system, "GOARCH=" + p.processor}, args...)
+}
+
+// runGo runs Go, which says on its own what it downloads and what is wrong.
+func (r release) runGo(ctx context.Context, env []string, args ...string) error {
+	cmd := exec.CommandContext(ctx, "go", args...)
+	cmd.Env = slices.Concat(os.Environ(), env, []string{"CGO_ENABLED=0", "GOTMPDIR=" + r.scratch})
+	cmd.Stderr = r.talk
+	// An interrupted Go waits for its compilers, so that none writes into the scratch directory while that is removed.
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.WaitDelay = 10 * time.Second
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("go %s: %w", args[0], err)
+	}
+	return nil
 }

@@ -1,94 +1,182 @@
-// Command release makes everything that people install: Python wheels, archives, packages for Debian and Red Hat, and
-// checksums.
-//
-//	go run ./cmd/internal/release [--out dist] [--platform linux/amd64,darwin/arm64] [--only wheel,archive,deb,rpm]
+// Command release makes what people install: Python wheels, archives, packages for Debian and Red Hat, an install script and
+// checksums. pip and uv call it through python/backend.py.
 package main
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"os"
+	"os/signal"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/version"
 )
 
+const usage = `Usage: go run ./cmd/internal/release [flags]
+
+Builds the programs for this machine and packs them. With --notes it builds nothing.
+
+`
+
+var kinds = []string{"wheel", "archive", "deb", "rpm"}
+
 func main() {
-	if err := run(os.Args[1:]); err != nil {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
+	stop()
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func run(args []string) error {
-	var out string
-	var names, kinds []string
-	flags := pflag.NewFlagSet("release", pflag.ContinueOnError)
-	flags.StringVar(&out, "out", "dist", "write into this `DIRECTORY`")
-	flags.StringSliceVar(&names, "platform", platformNames(), "only for this `SYSTEM/PROCESSOR` (repeatable, or with commas)")
-	flags.StringSliceVar(&kinds, "only", []string{"wheel", "archive", "deb", "rpm"}, "make only this `KIND` (repeatable, or with commas)")
-	if err := flags.Parse(args); err != nil {
-		if errors.Is(err, pflag.ErrHelp) {
-			return nil
-		}
-		return err
-	}
-	if _, err := os.Stat("go.mod"); err != nil {
-		return errors.New("run this in the top directory of the repository")
-	}
-	if err := os.MkdirAll(out, 0o755); err != nil {
-		return err
-	}
-	built, err := os.MkdirTemp("", "coflux-release-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(built)
-	for _, name := range names {
-		i := slices.IndexFunc(platforms, func(p platform) bool { return p.String() == name })
-		if i < 0 {
-			return fmt.Errorf("there is no release for %q, only for %s", name, strings.Join(platformNames(), ", "))
-		}
-		if err := release(platforms[i], filepath.Join(built, platforms[i].system+"-"+platforms[i].processor), out, kinds); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-	}
-	return writeChecksums(out)
+// options say what to make.
+type options struct {
+	out       string
+	platforms []platform
+	kinds     []string
+	notes     string
 }
 
-// release makes all kinds of files of one platform.
-func release(p platform, built, out string, kinds []string) error {
-	programs, err := build(p, built)
+func parse(args []string, talk io.Writer) (options, error) {
+	var o options
+	flags := pflag.NewFlagSet("release", pflag.ContinueOnError)
+	flags.Usage = func() { fmt.Fprint(talk, usage, flags.FlagUsages()) }
+	flags.StringVar(&o.out, "out", "dist", "write into this `DIRECTORY`")
+	all := flags.Bool("all", false, "build for "+strings.Join(platformNames(), ", "))
+	names := flags.StringSlice("platform", []string{runtime.GOOS + "/" + runtime.GOARCH}, "build for this `SYSTEM/PROCESSOR` (repeatable, or with commas)")
+	flags.StringSliceVar(&o.kinds, "only", kinds, "make only this `KIND` (repeatable, or with commas)")
+	flags.StringVar(&o.notes, "notes", "", "print the release notes of this `TAG`; fails unless the source is ready for it")
+	if err := flags.Parse(args); err != nil {
+		return o, err
+	}
+	switch {
+	case flags.NArg() > 0:
+		return o, fmt.Errorf("the argument %q is not expected: --help lists the flags", flags.Arg(0))
+	case *all && flags.Changed("platform"):
+		return o, errors.New("--all and --platform contradict each other: give one of them")
+	case flags.Changed("notes") && o.notes == "":
+		return o, errors.New("--notes needs a tag, such as v" + version.Release)
+	case *all:
+		*names = platformNames()
+	}
+	for _, kind := range o.kinds {
+		if !slices.Contains(kinds, kind) {
+			return o, fmt.Errorf("the kind %q is unknown: use wheel, archive, deb or rpm", kind)
+		}
+	}
+	for _, name := range *names {
+		i := slices.Index(platformNames(), name)
+		if i < 0 {
+			return o, fmt.Errorf("there is no release for %q, only for %s", name, strings.Join(platformNames(), ", "))
+		}
+		if slices.ContainsFunc(o.kinds, platforms[i].has) {
+			o.platforms = append(o.platforms, platforms[i])
+		}
+	}
+	if len(o.platforms) == 0 {
+		return o, errors.New("there is nothing to make: check --only and --platform (deb and rpm are for Linux)")
+	}
+	return o, nil
+}
+
+func run(ctx context.Context, args []string, stdout, talk io.Writer) error {
+	o, err := parse(args, talk)
+	if errors.Is(err, pflag.ErrHelp) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
-	makers := map[string]func() (string, error){
-		"wheel":   func() (string, error) { return wheel(p, programs, out) },
-		"archive": func() (string, error) { return archive(p, programs, out) },
-		"deb":     func() (string, error) { return systemPackage(p, "deb", built, out) },
-		"rpm":     func() (string, error) { return systemPackage(p, "rpm", built, out) },
+	if _, err := os.Stat(systemDir); err != nil {
+		return errors.New("run this in the top directory of the repository")
 	}
-	for _, kind := range kinds {
-		maker, ok := makers[kind]
-		if !ok {
-			return fmt.Errorf("the kind %q is unknown: use wheel, archive, deb or rpm", kind)
+	if o.notes != "" {
+		return printNotes(stdout, o.notes)
+	}
+	if err := os.MkdirAll(o.out, 0o755); err != nil {
+		return fmt.Errorf("the directory of --out cannot be made: %w", err)
+	}
+	scratch, err := os.MkdirTemp("", "coflux-release-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(scratch)
+	r := release{options: o, scratch: scratch, stdout: stdout, talk: talk}
+	for _, p := range o.platforms {
+		if err = r.make(ctx, p); err != nil {
+			err = fmt.Errorf("%s: %w", p, err)
+			break
 		}
-		if (kind == "deb" || kind == "rpm") && p.system != "linux" {
+	}
+	if ctx.Err() != nil {
+		err = fmt.Errorf("interrupted: %s has only the files that were complete", o.out)
+	}
+	return errors.Join(err, writeChecksums(o.out))
+}
+
+// release is one run of the command.
+type release struct {
+	options
+	scratch      string // all that is unfinished lies here, also Go's own temporary files
+	stdout, talk io.Writer
+}
+
+// make makes all kinds of files of one platform.
+func (r release) make(ctx context.Context, p platform) error {
+	fmt.Fprintf(r.talk, "Compiling %s for %s. The first time, this takes a few minutes.\n", strings.Join(p.programs(), " and "), p)
+	built := filepath.Join(r.scratch, p.system+"-"+p.processor)
+	programs, err := r.build(ctx, p, built)
+	if err != nil {
+		return err
+	}
+	for _, kind := range r.kinds {
+		if !p.has(kind) || ctx.Err() != nil {
 			continue
 		}
-		file, err := maker()
+		fmt.Fprintf(r.talk, "Packing the %s.\n", kind)
+		var file string
+		switch kind {
+		case "wheel":
+			file, err = wheel(p, programs, r.scratch)
+		case "archive":
+			if file, err = archive(p, programs, r.scratch); err == nil {
+				err = os.WriteFile(filepath.Join(r.out, "install.sh"), installScript, 0o755)
+			}
+		default:
+			file, err = r.systemPackage(ctx, p, kind, built)
+		}
+		if err == nil {
+			err = r.deliver(file)
+		}
 		if err != nil {
 			return fmt.Errorf("make the %s: %w", kind, err)
 		}
-		info, err := os.Stat(file)
-		if err != nil {
-			return err
-		}
-		fmt.Printf("%s  %.1f MB\n", file, float64(info.Size())/1e6)
 	}
+	return nil
+}
+
+// deliver copies a finished file into the directory of the release, and names it.
+func (r release) deliver(file string) error {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	target := filepath.Join(r.out, filepath.Base(file))
+	if err := os.WriteFile(target, data, 0o644); err != nil {
+		_ = os.Remove(target) // half a file must not get a checksum
+		return err
+	}
+	fmt.Fprintf(r.stdout, "%s  %.1f MB\n", target, float64(len(data))/1e6)
 	return nil
 }
 
@@ -108,6 +196,9 @@ func writeChecksums(dir string) error {
 			return err
 		}
 		fmt.Fprintf(&list, "%x  %s\n", sha256.Sum256(data), e.Name())
+	}
+	if list.Len() == 0 {
+		return nil
 	}
 	return os.WriteFile(filepath.Join(dir, "SHA256SUMS"), []byte(list.String()), 0o644)
 }

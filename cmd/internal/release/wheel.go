@@ -91,7 +91,11 @@ func (w *wheelWriter) add(name string, data []byte, mode fs.FileMode) error {
 
 // describe writes what installers read.
 func (w *wheelWriter) describe(info, tags string) error {
-	readme, err := os.ReadFile("README.md")
+	project, err := readProject()
+	if err != nil {
+		return err
+	}
+	readme, err := os.ReadFile(project.Readme)
 	if err != nil {
 		return err
 	}
@@ -99,9 +103,9 @@ func (w *wheelWriter) describe(info, tags string) error {
 	if err != nil {
 		return err
 	}
-	metadata := "Metadata-Version: 2.4\nName: coflux-node\nVersion: " + pythonVersion(version.Release) +
-		"\nSummary: A workflow engine without a server: plain Python on your own machines.\nRequires-Python: >=3.10\n" +
-		"License-Expression: Apache-2.0\nLicense-File: LICENSE\nDescription-Content-Type: text/markdown\n\n" + string(readme)
+	metadata := "Metadata-Version: 2.4\nName: " + project.Name + "\nVersion: " + pythonVersion(version.Release) + "\nSummary: " + project.Description +
+		"\nRequires-Python: " + project.Python + "\nLicense-Expression: " + project.License + "\nLicense-File: LICENSE\nProject-URL: Source, " + project.URLs.Source +
+		"\nDescription-Content-Type: text/markdown\n\n" + project.withFullLinks(string(readme))
 	about := "Wheel-Version: 1.0\nGenerator: coflux-release\nRoot-Is-Purelib: false\n"
 	for tag := range strings.SplitSeq(tags, ".") {
 		about += "Tag: py3-none-" + tag + "\n"

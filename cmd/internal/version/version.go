@@ -7,13 +7,13 @@ import (
 )
 
 // Release is the version that this source tree is, or leads to. A release changes it here and nowhere else.
-const Release = "0.1.0-dev"
+const Release = "0.1.0"
 
 // commit can be given when the program is built without Go's stamp of the version control system:
 // go build -buildvcs=false -ldflags "-X github.com/coflux-mesh/coflux/cmd/internal/version.commit=$(git rev-parse HEAD)".
 var commit string
 
-// String is the release and the commit that this program was built from, such as 0.1.0-dev+5e4fd66b4c. It ends with
+// String is the release and the commit that this program was built from, such as 0.1.0+5e4fd66b4c. It ends with
 // .modified if the source had changes that were not committed.
 func String() string {
 	info, _ := debug.ReadBuildInfo()

@@ -1,7 +1,7 @@
 # Three nodes on one machine, for a try: podman compose up (or docker compose up). The page is at http://localhost:7777.
 # ./code holds the module flow.py. COFLUX_MESH_SECRET has to be set: export COFLUX_MESH_SECRET=$(openssl rand -hex 32)
 x-node: &node
-  build: .
+  build: {context: ., dockerfile: Containerfile}
   environment: {COFLUX_MESH_SECRET: "${COFLUX_MESH_SECRET:?}"}
   volumes: ["./code:/code:ro"]
   stop_grace_period: 150s

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/BurntSushi/toml"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/version"
+)
+
+// project is what pyproject.toml says about the package.
+type project struct {
+	Name, Description, Readme, License string
+	Python                             string `toml:"requires-python"`
+	URLs                               struct{ Source string }
+}
+
+func readProject() (project, error) {
+	var file struct{ Project project }
+	if _, err := toml.DecodeFile("pyproject.toml", &file); err != nil {
+		return project{}, fmt.Errorf("read pyproject.toml: %w", err)
+	}
+	return file.Project, nil
+}
+
+// relativeLink is a link or a picture in Markdown that leads to a file of the repository.
+var relativeLink = regexp.MustCompile(`(!?)(\[[^\]]*\])\(([^):#][^):]*)\)`)
+
+// withFullLinks makes a text fit for pages outside the repository: its links lead to the files of this release.
+func (p project) withFullLinks(text string) string {
+	return relativeLink.ReplaceAllStringFunc(text, func(link string) string {
+		m, view := relativeLink.FindStringSubmatch(link), "blob"
+		if m[1] == "!" {
+			view = "raw"
+		}
+		return fmt.Sprintf("%s%s(%s/%s/v%s/%s)", m[1], m[2], p.URLs.Source, view, version.Release, m[3])
+	})
+}
+
+func printNotes(stdout io.Writer, tag string) error {
+	if tag != "v"+version.Release {
+		return fmt.Errorf("the tag is %s, but the source is %s: tag it v%[2]s, or change Release in cmd/internal/version/version.go", tag, version.Release)
+	}
+	p, err := readProject()
+	if err != nil {
+		return err
+	}
+	changelog, err := os.ReadFile("CHANGELOG.md")
+	if err != nil {
+		return err
+	}
+	notes := section(string(changelog), version.Release)
+	if notes == "" {
+		return fmt.Errorf("CHANGELOG.md says nothing about %s: describe it below the heading \"## %[1]s\"", version.Release)
+	}
+	_, err = fmt.Fprintln(stdout, p.withFullLinks(notes))
+	return err
+}
+
+// section is what a changelog says below the heading of a release, which may go on with " - " and a date.
+func section(changelog, release string) string {
+	for part := range strings.SplitSeq(changelog, "\n## ") {
+		heading, text, _ := strings.Cut(part, "\n")
+		if name, _, _ := strings.Cut(heading, " - "); name == release {
+			return strings.TrimSpace(text)
+		}
+	}
+	return ""
+}

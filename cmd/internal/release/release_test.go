@@ -1,0 +1,235 @@
+package main
+
+import (
+	"archive/zip"
+	"bufio"
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/version"
+)
+
+// These tests compile nothing: a script stands in for Go. .ci/install and .ci/packages use the real one.
+func TestMain(m *testing.M) {
+	if err := os.Chdir("../../.."); err != nil {
+		panic(err)
+	}
+	os.Exit(m.Run())
+}
+
+// buildsPrograms is a Go whose programs are scripts.
+const buildsPrograms = `while [ "$1" != -o ]; do shift; done
+dir=$2; shift 2; mkdir -p "$dir"
+for package; do
+	[ "$GOOS" != windows ] || package=$package.exe
+	printf '#!/bin/sh\necho built for %s\n' "$GOOS/$GOARCH" >"$dir/${package##*/}"
+done`
+
+// fakeGo returns a directory with a program go.
+func fakeGo(t *testing.T, script string) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "go"), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// released runs the command, and returns the directory that it has written.
+func released(t *testing.T, args ...string) string {
+	t.Helper()
+	t.Setenv("PATH", fakeGo(t, buildsPrograms)+":"+os.Getenv("PATH"))
+	out := t.TempDir()
+	if err := run(t.Context(), append(args, "--out", out), io.Discard, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func names(dir string) []string {
+	all, _ := fs.Glob(os.DirFS(dir), "*")
+	return all
+}
+
+func TestPlatforms(t *testing.T) {
+	here := "coflux-" + version.Release + "-" + runtime.GOOS + "-" + runtime.GOARCH + ".tar.gz"
+	if got := names(released(t, "--only", "archive")); !slices.Equal(got, []string{"SHA256SUMS", here, "install.sh"}) {
+		t.Errorf("by default: %v", got)
+	}
+	out := released(t, "--all", "--only", "wheel,archive")
+	check := exec.Command("sha256sum", "--check", "SHA256SUMS")
+	check.Dir = out
+	if said, err := check.CombinedOutput(); err != nil || strings.Count(string(said), ": OK") != 2*len(platforms)+1 {
+		t.Errorf("with --all: %v\n%s", err, said)
+	}
+}
+
+func TestWrongUse(t *testing.T) {
+	for args, want := range map[string]string{
+		"--only egg":                         `the kind "egg" is unknown`,
+		"--platform plan9/386":               `no release for "plan9/386", only for linux/amd64`,
+		"--all --platform linux/amd64":       "give one of them",
+		"--platform darwin/arm64 --only deb": "nothing to make",
+		"wheel":                              `the argument "wheel" is not expected`,
+		"--out go.mod":                       "--out cannot be made",
+		"--notes=":                           "--notes needs a tag",
+		"--notes v0.0.1":                     "the tag is v0.0.1, but the source is " + version.Release,
+	} {
+		if err := run(t.Context(), strings.Fields(args), io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", args, err, want)
+		}
+	}
+}
+
+func TestInterruptLeavesNothing(t *testing.T) {
+	out, tmp := t.TempDir(), t.TempDir()
+	t.Setenv("PATH", fakeGo(t, `mkdir "$GOTMPDIR/go-build1"; echo busy >&2; exec sleep 600`)+":"+os.Getenv("PATH"))
+	t.Setenv("TMPDIR", tmp)
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	said, talk := io.Pipe()
+	defer talk.Close()
+	go func() {
+		for lines := bufio.NewScanner(said); lines.Scan(); {
+			if lines.Text() == "busy" {
+				interrupt()
+			}
+		}
+	}()
+	if err := run(ctx, []string{"--out", out}, io.Discard, talk); err == nil || !strings.HasPrefix(err.Error(), "interrupted") {
+		t.Errorf("it ended with %v", err)
+	}
+	if left := append(names(out), names(tmp)...); len(left) > 0 {
+		t.Errorf("it left %v", left)
+	}
+}
+
+func TestWheel(t *testing.T) {
+	base := "coflux_node-" + pythonVersion(version.Release)
+	w, err := zip.OpenReader(filepath.Join(released(t, "--only", "wheel", "--platform", "windows/amd64"), base+"-py3-none-win_amd64.whl"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	read := func(name string) string {
+		data, err := fs.ReadFile(w, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(data)
+	}
+	record := read(base + ".dist-info/RECORD")
+	for _, f := range w.File[:len(w.File)-1] {
+		sum := sha256.Sum256([]byte(read(f.Name)))
+		if !strings.Contains(record, f.Name+",sha256="+base64.RawURLEncoding.EncodeToString(sum[:])) {
+			t.Errorf("RECORD lacks %s", f.Name)
+		}
+	}
+	for name, want := range map[string]string{
+		base + ".data/scripts/coflux.exe": "built for windows/amd64",
+		base + ".dist-info/METADATA":      "Name: coflux-node\nVersion: " + pythonVersion(version.Release) + "\nSummary: A workflow",
+		"coflux/_version.py":              "coflux-node",
+	} {
+		if !strings.Contains(read(name), want) {
+			t.Errorf("%s lacks %q", name, want)
+		}
+	}
+}
+
+func TestNotes(t *testing.T) {
+	const changelog = "# Changelog\n\n## 0.3.0 (unreleased)\n\nthree\n\n## 0.2.0 - 2027-01-31\n\ntwo\n\n### Added\n\nmore\n\n## 0.1.0\n\none\n"
+	for release, want := range map[string]string{"0.3.0": "", "0.2.0": "two\n\n### Added\n\nmore", "0.1.0": "one", "0.1": ""} {
+		if got := section(changelog, release); got != want {
+			t.Errorf("%s: %q, want %q", release, got, want)
+		}
+	}
+	var p project
+	p.URLs.Source = "https://x"
+	want := fmt.Sprintf("[a](https://x/blob/v%s/a.md#b) ![c](https://x/raw/v%[1]s/c.png) [d](https://d) [e](#e)", version.Release)
+	if got := p.withFullLinks("[a](a.md#b) ![c](c.png) [d](https://d) [e](#e)"); got != want {
+		t.Errorf("links: %s", got)
+	}
+	if strings.Contains(version.Release, "-") {
+		return // between two releases
+	}
+	var notes strings.Builder
+	if err := run(t.Context(), []string{"--notes", "v" + version.Release}, &notes, io.Discard); err != nil || !strings.Contains(notes.String(), "### ") {
+		t.Errorf("the notes of this release: %v\n%s", err, notes.String())
+	}
+}
+
+func TestInstallScript(t *testing.T) {
+	dist := released(t, "--all", "--only", "archive")
+	server := httptest.NewServer(http.FileServer(http.Dir(dist)))
+	defer server.Close()
+	expect := func(programs int, want string, args ...string) {
+		t.Helper()
+		to, tmp := filepath.Join(t.TempDir(), "my bin"), t.TempDir()
+		cmd := exec.Command("sh", append([]string{filepath.Join(dist, "install.sh"), "--to", to}, args...)...)
+		cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
+		said, err := cmd.CombinedOutput()
+		if !strings.Contains(string(said), want) || (err == nil) != (programs > 0) || len(names(to)) != programs || len(names(tmp)) > 0 {
+			t.Errorf("%v: %v, installed %v, left %v, want %q in:\n%s", args, err, names(to), names(tmp), want, said)
+		}
+	}
+	works := "built for " + runtime.GOOS + "/" + runtime.GOARCH + "\nYour shell does not find"
+	expect(2, works)
+	_, curl := exec.LookPath("curl")
+	if _, wget := exec.LookPath("wget"); curl == nil || wget == nil {
+		expect(2, works, "--from", server.URL+"/")
+		expect(0, "/none/SHA256SUMS cannot be read", "--from", server.URL+"/none")
+	} else {
+		expect(0, "downloads need curl or wget", "--from", server.URL)
+	}
+	expect(0, "SHA256SUMS cannot be read", "--from", t.TempDir())
+	expect(0, "lists no archive for this machine", "--from", released(t, "--platform", "windows/amd64"))
+	expect(0, "go.mod cannot be written", "--to", "go.mod")
+	expect(0, "--from needs a value", "--from")
+	expect(0, "--form is not understood", "--form", dist)
+
+	archive := filepath.Join(dist, "coflux-"+version.Release+"-"+runtime.GOOS+"-"+runtime.GOARCH+".tar.gz")
+	if err := os.Truncate(archive, 100); err != nil {
+		t.Fatal(err)
+	}
+	expect(0, "does not match its checksum")
+	if err := errors.Join(os.Link(archive, strings.Replace(archive, "coflux-"+version.Release, "coflux-0.0.1", 1)), writeChecksums(dist)); err != nil {
+		t.Fatal(err)
+	}
+	expect(0, "several versions")
+}
+
+// What pip shows if the backend cannot build.
+func TestBackendSaysWhatIsMissing(t *testing.T) {
+	python, err := exec.Command("python3", "-c", "import sys; print(sys.executable, end='')").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ hook, path, want string }{
+		{"build_wheel", t.TempDir(), "but there is no 'go' on PATH: get it with"},
+		{"build_wheel", fakeGo(t, "echo go version go1.9.8 linux/amd64"), "/go is Go 1.9: get it with"},
+		{"build_wheel", fakeGo(t, "echo go: toolchain not available >&2; exit 1"), "answers 'go: toolchain not available': get it with"},
+		{"build_wheel", fakeGo(t, `[ "$1" = version ] && echo go version go1.100.0 linux/amd64`), "could not be built"},
+		{"build_editable", "", "run 'pip install .' after each change"},
+		{"build_sdist", "", "with --wheel"},
+	} {
+		cmd := exec.Command(string(python), "-B", "-c", "import backend; backend."+c.hook+"('.')")
+		cmd.Env = append(os.Environ(), "PYTHONPATH=cmd/internal/release/python", "PATH="+c.path)
+		if said, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(said), c.want) || strings.Count(string(said), "\n") != 1 {
+			t.Errorf("%v, want one line with %q:\n%s", err, c.want, said)
+		}
+	}
+}

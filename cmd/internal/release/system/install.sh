@@ -1,0 +1,91 @@
+#!/bin/sh
+# Installs the programs of coflux-node from a release, after it has compared the archive with its checksum.
+set -eu
+
+usage() {
+	cat <<END
+Usage: sh install.sh [--from FOLDER|URL] [--to FOLDER]
+
+  --from  where SHA256SUMS and the archives are. If not given: the folder of this script if it has them, otherwise
+          $latest
+  --to    where the programs go. If not given: ~/.local/bin, or /usr/local/bin for root
+END
+}
+
+fail() {
+	printf 'install.sh: %s\n' "$*" >&2
+	exit 1
+}
+
+# fetch NAME copies a file of the release into the scratch folder.
+fetch() {
+	case $from in
+	http://* | https://*)
+		if command -v curl >/dev/null; then
+			curl -fsSL -o "$scratch/$1" "$from/$1"
+		elif command -v wget >/dev/null; then
+			wget -q -O "$scratch/$1" "$from/$1"
+		else
+			fail "downloads need curl or wget: install one of them, or give a folder with --from"
+		fi
+		;;
+	*) cp -- "$from/$1" "$scratch/$1" 2>/dev/null ;;
+	esac || fail "$from/$1 cannot be read: check --from, which names a folder or an address with the files of a release"
+}
+
+checksum() {
+	if command -v sha256sum >/dev/null; then sha256sum; else shasum -a 256; fi | cut -d ' ' -f 1
+}
+
+main() {
+	latest=https://github.com/coflux-mesh/coflux/releases/latest/download
+	from=$latest to=
+	if [ -f "$0" ] && [ -f "$(dirname "$0")/SHA256SUMS" ]; then from=$(dirname "$0"); fi
+	while [ $# -gt 0 ]; do
+		case $1 in
+		--from | --to)
+			[ -n "${2:-}" ] || fail "$1 needs a value: see --help"
+			if [ "$1" = --from ]; then from=${2%/}; else to=$2; fi
+			shift 2
+			;;
+		-h | --help) usage && exit ;;
+		*) fail "$1 is not understood: see --help" ;;
+		esac
+	done
+	if [ -z "$to" ]; then
+		if [ "$(id -u)" = 0 ]; then to=/usr/local/bin; else to=$HOME/.local/bin; fi
+	fi
+
+	system=$(uname -s | tr '[:upper:]' '[:lower:]')
+	processor=$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
+	scratch=$(mktemp -d)
+	trap 'rm -rf "$scratch"' EXIT
+	trap 'exit 1' HUP INT TERM
+
+	fetch SHA256SUMS
+	line=$(grep -E "^[0-9a-f]{64}  coflux-[0-9A-Za-z.-]+-$system-$processor\.tar\.gz\$" "$scratch/SHA256SUMS") ||
+		fail "$from/SHA256SUMS lists no archive for this machine, which is $system-$processor: check --from"
+	[ "$(echo "$line" | wc -l)" -eq 1 ] || fail "$from/SHA256SUMS lists several versions for this machine: give each release a folder of its own"
+	archive=${line##* }
+	fetch "$archive"
+	[ "$(checksum <"$scratch/$archive")" = "${line%% *}" ] ||
+		fail "$from/$archive does not match its checksum, so nothing was installed: fetch it again"
+	tar -xzf "$scratch/$archive" -C "$scratch"
+
+	{ mkdir -p -- "$to" 2>/dev/null && [ -w "$to" ]; } || fail "$to cannot be written: name another folder with --to, or use sudo"
+	to=$(CDPATH='' cd -- "$to" && pwd)
+	for program in coflux coflux-node; do
+		file=$scratch/${archive%.tar.gz}/$program
+		[ -f "$file" ] || continue # macOS has the client only
+		# A program that is running cannot be overwritten, but it can be replaced.
+		{ cp "$file" "$to/.$program.new" && chmod 755 "$to/.$program.new" && mv -f "$to/.$program.new" "$to/$program"; } ||
+			{ rm -f "$to/.$program.new" && fail "$to/$program cannot be written: the line above says why"; }
+		echo "Installed $to/$program"
+	done
+	"$to/coflux" version
+	found=$(command -v coflux) || found=
+	[ "$found" = "$to/coflux" ] || echo "Your shell does not find these programs yet. This changes that: export PATH=\"$to:\$PATH\""
+}
+
+# The last line, so that half a download does nothing.
+main "$@"
