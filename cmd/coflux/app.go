@@ -186,8 +186,11 @@ func (a *app) printJSONValue(v any) error {
 // program is how this program was started: a file that the go command has built in passing has no name
 // worth typing.
 func program() string {
-	if self, err := os.Executable(); err == nil && strings.Contains(self, "go-build") {
+	switch self, _ := os.Executable(); {
+	case strings.Contains(self, "go-build"):
 		return "go run ./cmd/coflux"
+	case strings.Contains(self, "/archive-v0/"): // the cache of uvx, which is on no other terminal's PATH
+		return self
 	}
 	return "coflux"
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghint"
+	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
 func main() {
@@ -49,7 +51,11 @@ func Main() int {
 			a.readLine = readLine
 		}
 	}
-	return a.main(ctx, os.Args[1:])
+	status := a.main(ctx, os.Args[1:])
+	if damage := interpreter.Collision(); damage != "" && !slices.Contains(os.Args, "__complete") {
+		fmt.Fprintln(os.Stderr, "warning:", damage)
+	}
+	return status
 }
 
 // main runs one command line.

@@ -16,7 +16,7 @@ run in the process that calls them.
 
 The package goes into the environment that a node would use: the active virtual environment, .venv, venv, or the
 one of poetry or uv. Run the command again after an upgrade. 'pip uninstall coflux' removes the package. The wheel of coflux-node
-has it already: nothing is installed beside that.
+has it already: there, the command only repairs files that another package has damaged.
 `
 
 // sdkInstallOptions write the Python package into an environment.

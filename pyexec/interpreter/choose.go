@@ -96,8 +96,11 @@ func ofProgram(alone bool) func() (string, error) {
 	}
 }
 
-// isAlone tells whether an environment is that of 'uv tool install' or 'pipx install' for a single package.
+// isAlone tells whether an environment is that of 'uv tool install', 'uvx' or 'pipx' for a single package.
 func isAlone(env string) bool {
+	if exists(filepath.Join(env, "..", "..", "CACHEDIR.TAG")) && mentions(filepath.Join(env, "pyvenv.cfg"), "\nuv = ") { // uvx leaves no receipt
+		return len(matches(env, "lib/python3*/site-packages/*.dist-info")) == 1
+	}
 	var uv struct {
 		Tool struct{ Requirements []any }
 	}

@@ -190,6 +190,26 @@ func TestEnvironmentsOfTools(t *testing.T) {
 	}
 }
 
+// uvx keeps its environments in the cache of uv.
+func TestEnvironmentsOfUvx(t *testing.T) {
+	t.Parallel()
+	cache := t.TempDir()
+	env := filepath.Join(cache, "archive-v0", "x")
+	put(t, filepath.Join(env, "pyvenv.cfg"), "home = /usr/bin\nuv = 0.9.0\n")
+	put(t, filepath.Join(env, "lib/python3.12/site-packages/coflux_node-0.1.0.dist-info/RECORD"), "")
+	if isAlone(env) {
+		t.Error("an environment that the user has made with 'uv venv' comes last")
+	}
+	put(t, filepath.Join(cache, "CACHEDIR.TAG"), "")
+	if !isAlone(env) {
+		t.Error("the environment of uvx comes before python3")
+	}
+	put(t, filepath.Join(env, "lib/python3.12/site-packages/pandas-3.0.dist-info/RECORD"), "")
+	if isAlone(env) {
+		t.Error("an environment with packages of the user comes last")
+	}
+}
+
 // Files that are called like modules of Python do not keep the interpreter from being found, and are named when they may be the cause of an error.
 func TestFilesCalledLikeModulesOfPython(t *testing.T) {
 	dir := t.TempDir()

@@ -37,8 +37,8 @@ func Install(python string) (Installed, error) {
 		return Installed{}, err
 	}
 	if found.Coflux != "" && found.Speaks == "" {
-		return Installed{}, fmt.Errorf("%s has a package coflux that belongs to another project, in %s; remove it first: %s -m pip uninstall coflux",
-			found.Executable, filepath.Dir(found.Coflux), found.Executable)
+		return Installed{}, fmt.Errorf("%s has a package coflux that belongs to another project, in %s; remove it first: %s",
+			found.Executable, filepath.Dir(found.Coflux), uninstall(found.Executable, filepath.Dir(filepath.Dir(found.Coflux))))
 	}
 	about, err := sdk.Files.ReadFile("coflux/_version.py")
 	if err != nil {
@@ -66,10 +66,15 @@ func Install(python string) (Installed, error) {
 	if where.Managed {
 		return Installed{}, fmt.Errorf("the packages of %s belong to the operating system; make an environment first: %s -m venv .venv", found.Executable, found.Executable)
 	}
-	if wheel, _ := filepath.Glob(filepath.Join(where.Site, "coflux_node-*.dist-info")); len(wheel) > 0 { // the pattern is valid
-		return Installed{}, fmt.Errorf("%s has the package coflux of another version, which came with coflux-node: upgrade that one with pip", found.Executable)
+	if wheel := matches(where.Site, wheelNotes); len(wheel) > 0 {
+		err = repairWheel(wheel[0])
+	} else {
+		err = installInto(where.Site, installed.Version)
 	}
-	if err := installInto(where.Site, installed.Version); err != nil {
+	if errors.Is(err, errOtherWheel) {
+		return Installed{}, fmt.Errorf("%s has the package coflux of another version, which came with coflux-node: install that again, with pip install --force-reinstall", found.Executable)
+	}
+	if err != nil {
 		return Installed{}, fmt.Errorf("the Python package cannot be installed: %w", err)
 	}
 	installed.Directory, installed.Already = filepath.Join(where.Site, "coflux"), false
@@ -117,11 +122,7 @@ func installInto(site, version string) error {
 	for _, name := range []string{"METADATA", "INSTALLER", "RECORD"} {
 		fmt.Fprintf(&record, "%s/%s,,\n", notes, name)
 	}
-	old, err := filepath.Glob(filepath.Join(site, "coflux-*.dist-info"))
-	if err != nil {
-		return err
-	}
-	for _, dir := range append(old, filepath.Join(site, "coflux")) {
+	for _, dir := range append(matches(site, otherNotes), filepath.Join(site, "coflux")) {
 		if err := os.RemoveAll(dir); err != nil {
 			return err
 		}

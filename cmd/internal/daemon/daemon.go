@@ -21,6 +21,7 @@ import (
 	"github.com/coflux-mesh/coflux/node"
 	"github.com/coflux-mesh/coflux/node/keys"
 	"github.com/coflux-mesh/coflux/node/usertext"
+	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
 // hardStop is how long a node may take to stop after a second signal.
@@ -126,6 +127,9 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	})
 	for _, name := range s.unknown(os.Environ()) {
 		logger.Warn("a variable is ignored, as no setting has this name: --help lists them", "variable", name)
+	}
+	if damage := interpreter.Collision(); damage != "" {
+		logger.Warn(damage)
 	}
 	err = serve(s.cfg, logger)
 	if err != nil {

@@ -1,0 +1,113 @@
+package interpreter
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/pyexec/sdk"
+)
+
+// The wheel of coflux-node and the package coflux, which PyPI has from another project, both own the folder coflux/. Installers let the
+// one overwrite and remove the files of the other without a word.
+const (
+	wheelNotes = "coflux_node-*.dist-info"
+	otherNotes = "coflux-*.dist-info"
+)
+
+// Collision says how to repair the Python package that was installed together with this program, if another package has damaged it;
+// "" otherwise. It starts no process, so that every command can ask.
+func Collision() string {
+	program, err := os.Executable()
+	if err != nil {
+		return ""
+	}
+	return collision(filepath.Dir(program))
+}
+
+func collision(bin string) string {
+	for _, site := range sites(filepath.Dir(bin)) {
+		if len(matches(site, wheelNotes)) == 0 {
+			continue
+		}
+		// The folder of 'pip install --user' has no interpreter.
+		python := "python3"
+		for _, file := range []string{filepath.Join(bin, "python"), filepath.Join(bin, "python.exe")} {
+			if exists(file) {
+				python = file
+			}
+		}
+		repair := filepath.Join(bin, "coflux") + " sdk install --python " + python
+		if len(matches(site, otherNotes)) > 0 {
+			return fmt.Sprintf("the packages coflux-node and coflux overwrite each other's files in %s, so 'import coflux' may fail. To repair it:\n  %s\n  %s",
+				filepath.Join(site, "coflux"), uninstall(python, site), repair)
+		}
+		if !exists(filepath.Join(site, "coflux", "__init__.py")) {
+			return fmt.Sprintf("files are missing in %s, as after 'pip uninstall coflux', so 'import coflux' fails. To repair it:\n  %s", filepath.Join(site, "coflux"), repair)
+		}
+	}
+	return ""
+}
+
+// uninstall is the command that removes the package coflux. The environments that uv makes have no pip.
+func uninstall(python, site string) string {
+	if exists(filepath.Join(site, "..", "..", "..", "pyvenv.cfg")) && !exists(filepath.Join(site, "pip")) {
+		return "uv pip uninstall --python " + python + " coflux"
+	}
+	return python + " -m pip uninstall coflux"
+}
+
+// sites are the directories with the packages of an environment.
+func sites(env string) []string {
+	return append(matches(env, "lib/python3*/*-packages"), matches(env, "Lib/site-packages")...)
+}
+
+// matches finds files below a directory, whose own name may have any characters.
+func matches(dir, pattern string) []string {
+	names, _ := fs.Glob(os.DirFS(dir), pattern) // the patterns are valid
+	for i, name := range names {
+		names[i] = filepath.Join(dir, name)
+	}
+	return names
+}
+
+var errOtherWheel = errors.New("the wheel has another version of the package")
+
+// repairWheel writes the files of the package again, if the notes of the wheel say that it had exactly the embedded ones.
+func repairWheel(notes string) error {
+	record, err := os.ReadFile(filepath.Join(notes, "RECORD"))
+	if err != nil {
+		return errOtherWheel
+	}
+	names, err := fs.Glob(sdk.Files, "coflux/*")
+	if err != nil {
+		return err
+	}
+	files := map[string][]byte{}
+	for _, name := range names {
+		if files[name], err = sdk.Files.ReadFile(name); err != nil {
+			return err
+		}
+		sum := sha256.Sum256(files[name])
+		if !strings.Contains(string(record), name+",sha256="+base64.RawURLEncoding.EncodeToString(sum[:])) {
+			return errOtherWheel
+		}
+	}
+	site := filepath.Dir(notes)
+	if err := os.MkdirAll(filepath.Join(site, "coflux"), 0o755); err != nil {
+		return err
+	}
+	for name, data := range files {
+		file := filepath.Join(site, name)
+		_ = os.Remove(file) // it may be a link into the cache of uv
+		if err := os.WriteFile(file, data, 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}

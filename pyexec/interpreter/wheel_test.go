@@ -1,0 +1,67 @@
+package interpreter
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/pyexec/sdk"
+)
+
+// put writes a file and the directories above it.
+func put(t *testing.T, file, text string) {
+	t.Helper()
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The states that pip leaves when the other package comes and goes. .ci/install does the same with the real packages.
+func TestCollision(t *testing.T) {
+	t.Parallel()
+	env := filepath.Join(t.TempDir(), "env[1]")
+	bin, site := filepath.Join(env, "bin"), filepath.Join(env, "lib", "python3.12", "site-packages")
+	python, notes := filepath.Join(bin, "python"), filepath.Join(site, "coflux_node-0.1.0.dist-info")
+	expect := func(when, want string) {
+		t.Helper()
+		if got := collision(bin); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%s: %q, want %q", when, got, want)
+		}
+	}
+	put(t, python, "")
+	put(t, filepath.Join(env, "pyvenv.cfg"), "")
+	put(t, filepath.Join(site, "coflux-0.12.0.dist-info", "RECORD"), "")
+	expect("the other package alone", "")
+
+	var record strings.Builder
+	names, _ := fs.Glob(sdk.Files, "coflux/*")
+	for _, name := range names {
+		data, _ := sdk.Files.ReadFile(name)
+		sum := sha256.Sum256(data)
+		fmt.Fprintf(&record, "%s,sha256=%s,%d\n", name, base64.RawURLEncoding.EncodeToString(sum[:]), len(data))
+	}
+	put(t, filepath.Join(notes, "RECORD"), record.String())
+	expect("both, without pip", "\n  uv pip uninstall --python "+python+" coflux\n")
+	put(t, filepath.Join(site, "pip", "__init__.py"), "")
+	expect("both", "\n  "+python+" -m pip uninstall coflux\n")
+
+	if err := os.RemoveAll(filepath.Join(site, "coflux-0.12.0.dist-info")); err != nil {
+		t.Fatal(err)
+	}
+	expect("the other package was removed", "To repair it:\n  "+bin+"/coflux sdk install --python "+python)
+	if err := repairWheel(notes); err != nil || !isEmbedded(filepath.Join(site, "coflux")) {
+		t.Errorf("the package was not repaired: %v", err)
+	}
+	expect("repaired", "")
+
+	put(t, filepath.Join(notes, "RECORD"), strings.Replace(record.String(), "sha256=", "sha256=x", 1))
+	if err := repairWheel(notes); !errors.Is(err, errOtherWheel) {
+		t.Errorf("the wheel of another build: %v", err)
+	}
+}
