@@ -132,13 +132,15 @@ func inDirectory(env string) func() (string, error) {
 	}
 }
 
+// onPath passes over the environment of a tool, which uvx puts at the front of PATH.
 func onPath(name string) func() (string, error) {
 	return func() (string, error) {
-		found, err := exec.LookPath(name)
-		if err != nil {
-			return "", nil // the other name may be there
+		for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+			if found, err := exec.LookPath(filepath.Join(dir, name)); err == nil && filepath.IsAbs(dir) && !isAlone(filepath.Join(dir, "..")) {
+				return found, nil
+			}
 		}
-		return found, nil
+		return "", nil // the other name may be there
 	}
 }
 

@@ -190,24 +190,31 @@ func TestEnvironmentsOfTools(t *testing.T) {
 	}
 }
 
-// uvx keeps its environments in the cache of uv.
+// uvx keeps its environments in the cache of uv, and puts them at the front of PATH.
 func TestEnvironmentsOfUvx(t *testing.T) {
-	t.Parallel()
 	cache := t.TempDir()
 	env := filepath.Join(cache, "archive-v0", "x")
 	put(t, filepath.Join(env, "pyvenv.cfg"), "home = /usr/bin\nuv = 0.9.0\n")
 	put(t, filepath.Join(env, "lib/python3.12/site-packages/coflux_node-0.1.0.dist-info/RECORD"), "")
-	if isAlone(env) {
-		t.Error("an environment that the user has made with 'uv venv' comes last")
+	ofUvx, ofUser := filepath.Join(env, "bin", "python3"), filepath.Join(t.TempDir(), "python3")
+	for _, file := range []string{ofUvx, ofUser} {
+		put(t, file, "")
+		if err := os.Chmod(file, 0o700); err != nil {
+			t.Fatal(err)
+		}
 	}
+	t.Setenv("PATH", filepath.Dir(ofUvx)+":"+filepath.Dir(ofUser))
+	expect := func(when, want string) {
+		t.Helper()
+		if got, _ := onPath("python3")(); got != want {
+			t.Errorf("%s: %s, want %s", when, got, want)
+		}
+	}
+	expect("made with 'uv venv'", ofUvx)
 	put(t, filepath.Join(cache, "CACHEDIR.TAG"), "")
-	if !isAlone(env) {
-		t.Error("the environment of uvx comes before python3")
-	}
+	expect("made by uvx", ofUser)
 	put(t, filepath.Join(env, "lib/python3.12/site-packages/pandas-3.0.dist-info/RECORD"), "")
-	if isAlone(env) {
-		t.Error("an environment with packages of the user comes last")
-	}
+	expect("made by 'uvx --with pandas'", ofUvx)
 }
 
 // Files that are called like modules of Python do not keep the interpreter from being found, and are named when they may be the cause of an error.
