@@ -14,7 +14,7 @@ import (
 
 // project is what pyproject.toml says about the package.
 type project struct {
-	Name, Description, Readme, License string
+	Name, Version, Description, Readme, License string
 	Python                             string `toml:"requires-python"`
 	URLs                               struct{ Source string }
 }
@@ -23,6 +23,9 @@ func readProject() (project, error) {
 	var file struct{ Project project }
 	if _, err := toml.DecodeFile("pyproject.toml", &file); err != nil {
 		return project{}, fmt.Errorf("read pyproject.toml: %w", err)
+	}
+	if want := pythonVersion(version.Release); file.Project.Version != want {
+		return project{}, fmt.Errorf("pyproject.toml has the version %s, but cmd/internal/version has %s: write version = %q", file.Project.Version, version.Release, want)
 	}
 	return file.Project, nil
 }
@@ -43,7 +46,7 @@ func (p project) withFullLinks(text string) string {
 
 func printNotes(stdout io.Writer, tag string) error {
 	if tag != "v"+version.Release {
-		return fmt.Errorf("the tag is %s, but the source is %s: tag it v%[2]s, or change Release in cmd/internal/version/version.go", tag, version.Release)
+		return fmt.Errorf("the tag is %s, but the source is %s: tag it v%[2]s, or change the version as CONTRIBUTING.md says", tag, version.Release)
 	}
 	p, err := readProject()
 	if err != nil {

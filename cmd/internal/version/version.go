@@ -6,7 +6,7 @@ import (
 	"runtime/debug"
 )
 
-// Release is the version that this source tree is, or leads to. A release changes it here and nowhere else.
+// Release is the version that this source tree is, or leads to. pyproject.toml repeats it, and the release command compares the two.
 const Release = "0.1.0"
 
 // commit can be given when the program is built without Go's stamp of the version control system:
