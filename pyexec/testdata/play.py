@@ -1,4 +1,4 @@
-"""An adapter that plays a script: sends its "<" lines, expects its ">" lines. {work} stands for the working directory."""
+"""An adapter that plays a script: sends its "<" lines, expects its ">" lines. {id} stands for the execution."""
 
 import json
 import sys
@@ -9,7 +9,7 @@ def main():
     if command == "discover":
         print(json.dumps({"targets": [{"module": sys.argv[3], "name": "t", "type": "task", "parameters": []}]}))
         return
-    work, execution = "", ""
+    execution = ""
     for line in open(script, encoding="utf-8"):
         mark, text = line[:1], line[2:].rstrip("\n")
         if mark == "<":
@@ -22,7 +22,7 @@ def main():
             got = json.loads(raw)
             if got.get("method") == "execute":
                 execution = got["params"]["execution_id"]
-                work = got["params"].pop("working_dir")
+                got["params"].pop("working_dir")
             want = json.loads(text.replace("{id}", execution))
             if got != want or json.dumps(got) != json.dumps(want):
                 error = {"type": "mismatch", "message": f"got {json.dumps(got)} instead of {text}"}

@@ -13,7 +13,7 @@ from coflux._channel import Disconnected
 from coflux._options import Streams
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator
+    from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
 
     from coflux._made import Made
     from coflux._options import Duration

@@ -1,6 +1,4 @@
-import collections
 import datetime
-import json
 import threading
 import unittest
 

@@ -10,7 +10,7 @@ import time
 import unittest
 
 import coflux as cf
-from coflux import _batch, _codec, _context, _mapping, _script, _sizes
+from coflux import _batch, _codec, _mapping, _script, _sizes
 from engine import EngineTest, Refusal, outcome
 
 

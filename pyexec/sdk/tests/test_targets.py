@@ -121,7 +121,7 @@ class TargetTest(unittest.TestCase):
             cf.task(name="t")(lambda *a: a).parameters.unpack("t", ["x"])
 
     def test_input_models(self):
-        def fn(a: cf.Input[int], b: "cf.Input[str] | None", c: "Nowhere", d, e: cf.Input):
+        def fn(a: cf.Input[int], b: "cf.Input[str] | None", c: "Nowhere", d, e: cf.Input):  # noqa: F821
             pass
 
         got = _handles.retype(fn, [cf.Input(str(i)) for i in range(5)])
