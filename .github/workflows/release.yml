@@ -1,0 +1,134 @@
+# A tag such as v0.1.0 becomes a release: all packages are built once, tried on each system, and published. Started by hand, the workflow
+# builds and tries them, and publishes nothing. CONTRIBUTING.md has the steps.
+name: release
+
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with: {fetch-depth: 0} # the tests of upgrades and speed build older commits
+      - uses: actions/setup-go@v6
+        with: {go-version: "1.26.x"}
+      - name: What every change has to pass
+        run: |
+          sudo git config --system --add safe.directory '*'
+          sudo env PATH="$PATH" .ci/run
+
+  build:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version: "1.26.x"}
+      - name: The tag, the version and the changelog agree
+        if: github.ref_type == 'tag'
+        run: go run ./cmd/internal/release --notes "$GITHUB_REF_NAME"
+      - run: go run ./cmd/internal/release --all
+      - uses: actions/upload-artifact@v4
+        with: {name: dist, path: dist, if-no-files-found: error}
+
+  linux:
+    needs: build
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v5
+        with: {name: dist, path: dist}
+      - name: The wheel, the install script and the container file
+        run: sudo .ci/packages dist
+      - name: The .deb
+        run: |
+          sudo dpkg -i dist/*_"$(dpkg --print-architecture)".deb
+          coflux dev --nodes 3 --path examples --run sales report 4
+      - name: The .rpm
+        run: |
+          docker run --rm -v "$PWD:/source:ro" -e PROCESSOR="$(dpkg --print-architecture)" fedora sh -ec '
+            dnf install -y /source/dist/*_$PROCESSOR.rpm python3
+            coflux dev --path /source/examples --run sales report 4'
+      - name: Three containers
+        run: |
+          mkdir -p compose/code
+          tar -xzf dist/coflux-*-linux-"$(dpkg --print-architecture)".tar.gz -C compose --strip-components 1
+          cp examples/sales.py compose/code/flow.py
+          cd compose
+          COFLUX_MESH_SECRET=$(openssl rand -hex 32)
+          export COFLUX_MESH_SECRET
+          docker compose up --detach --build
+          for _ in $(seq 60); do ./coflux submit flow/report 4 --result && exit; sleep 2; done
+          docker compose logs
+          exit 1
+
+  client:
+    needs: build
+    strategy:
+      matrix:
+        runner: [macos-15, macos-15-intel, windows-2025]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with: {python-version: "3.13"}
+      - uses: actions/download-artifact@v5
+        with: {name: dist, path: dist}
+      - name: The wheel
+        run: |
+          pip install --no-index --find-links dist coflux-node
+          coflux version
+          cd examples
+          python -c 'from example1.repo import my_workflow; my_workflow("Joe")' | grep 'Hello, Joe!'
+      - name: The install script
+        if: runner.os == 'macOS'
+        run: sh dist/install.sh --to "$RUNNER_TEMP/bin"
+
+  github:
+    if: github.event_name == 'push'
+    needs: [test, linux, client]
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version: "1.26.x"}
+      - uses: actions/download-artifact@v5
+        with: {name: dist, path: dist}
+      - name: Publish the files and the notes
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          go run ./cmd/internal/release --notes "$GITHUB_REF_NAME" >"$RUNNER_TEMP/notes.md"
+          gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --notes-file "$RUNNER_TEMP/notes.md"
+
+  pypi:
+    if: vars.PUBLISH_TO_PYPI == 'true'
+    needs: github
+    runs-on: ubuntu-24.04
+    environment: pypi
+    permissions:
+      id-token: write # PyPI trusts this workflow, so there is no token to keep
+    steps:
+      - uses: actions/download-artifact@v5
+        with: {name: dist, path: dist}
+      - run: mkdir wheels && mv dist/*.whl wheels
+      - uses: pypa/gh-action-pypi-publish@release/v1
+        with: {packages-dir: wheels}
