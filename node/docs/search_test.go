@@ -23,7 +23,7 @@ func TestSearchFinds(t *testing.T) {
 		"ExecutionAbandoned":         "./reference-python#executionabandoned",
 		"how do I restore a backup?": "./recovering#backups",
 		"shedule":                    "./schedules",
-		"ngin":                       "./security#behind-nginx",
+		"ngin":                       "./https",
 		"docker xylophone":           "./programs#containers",
 	} {
 		var found []string

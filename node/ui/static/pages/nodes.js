@@ -22,7 +22,7 @@ export function Nodes({ workspace }) {
   return html`<div class="page">
     <div class="top"><h1>Nodes</h1><a class="button" href=${href("settings")}>Alerts, secrets, limits</a></div>
     <${Standing} mesh=${mesh} />
-    ${mesh.insecure && html`<p class="problem">Insecure: every machine that reaches this node can run any command on it. <a href="docs/security">How to change that</a></p>`}
+    ${mesh.insecure && html`<p class="problem">Insecure: every machine that reaches this node can run any command on it. <a href="docs/https#without-encryption">How to change that</a></p>`}
     ${(mesh.faults ?? []).map((f) => html`<p class="wait" key=${f.text}>For ${duration(now.value - f.since)}: ${f.text}.</p>`)}
     <div class="nodes">${mesh.nodes.filter((node) => all || !node.past).map((node) => html`<${Node} key=${node.id} node=${node} leads=${node.id === mesh.leader} drain=${mesh.drains?.[node.name]} running=${running.filter((e) => e.node === node.name)} />`)}</div>
     ${past > 0 && !all && html`<p><button onClick=${() => setAll(true)}>${count(past, "more node")}, away for more than a day</button></p>`}
