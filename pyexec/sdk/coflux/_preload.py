@@ -16,7 +16,9 @@ def load() -> None:
     sys.path[:] = [path for path in paths if os.path.realpath(path) not in own]
     try:
         import ast  # noqa: F401  # for tracebacks
+        import importlib.util  # noqa: F401  # for the lines of a traceback, as is tokenize
         import resource  # noqa: F401
+        import tokenize  # noqa: F401
 
         from coflux import _again, _batch, _conversion, _failures, _fragments, _mapping, _paths, _streams, _traceback, _versions  # noqa: F401
     finally:
