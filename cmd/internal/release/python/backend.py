@@ -53,6 +53,8 @@ def _find_go(env: dict[str, str]) -> str:
             problem = f"{go} answers {said!r}"
         elif _numbers(found[1]) < _numbers(needed):
             problem = f"{go} is Go {found[1]}"
+            if _numbers(found[1]) >= [1, 21]:
+                problem += " and may not download a newer one (GOTOOLCHAIN=auto allows that)"
         else:
             return go
     sys.exit(
