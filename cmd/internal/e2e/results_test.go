@@ -70,6 +70,27 @@ func TestAFailureNamesItsStep(t *testing.T) {
 	}
 }
 
+// TestThePageSaysWhatRuns: a command is called like its schedule, and the form says if a run gets older code.
+func TestThePageSaysWhatRuns(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	chromium(t)
+	m := newMesh(t)
+	m.write("results.py", results)
+	n := m.add("--repo", "results", "--repo", "coflux.shell")
+	m.ready()
+	n.said("", "schedules", "create", "tidy-up", "coflux.shell/run", "echo no room >&2; exit 3", "--cron", "@yearly")
+	n.said("", "schedules", "run", "tidy-up")
+	page := openTab(t, "http://"+n.host()+"/#/runs")
+	page.shows("no room (exit status 3)")
+	page.is("tidy-up", `document.querySelector(".what b")?.textContent`)
+	m.write("results.py", results+"# changed\n")
+	page.eval(`location.hash = "#/workflows/results/letter"`)
+	page.is("true", `document.querySelector("form button.primary")?.disabled === false`)
+	page.eval(`document.querySelector("form button.primary").click()`)
+	page.shows("Month end", "results.py has changed since the node n1 was started")
+}
+
 const visits = `
 from coflux import task, workflow
 
