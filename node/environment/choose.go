@@ -77,7 +77,7 @@ func (t tool) choose(ctx context.Context, kind Target, r request) ([]Wheel, erro
 	}
 	var all []Wheel
 	for _, p := range lock.Packages {
-		if p.Directory.Path == "." { // the project itself, whose code is sent anyway
+		if p.Directory.Path == "." || p.Name == "coflux-node" { // the code of the project is sent anyway, and each node has our package
 			continue
 		}
 		if file := p.Archive.Path; strings.HasSuffix(file, ".whl") {

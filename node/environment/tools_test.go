@@ -91,6 +91,10 @@ func TestTheRealToolsMakeEnvironments(t *testing.T) {
 	if _, all, err := resolve(map[string]string{"requirements.txt": "-e .\n", "pyproject.toml": project}); err != nil || len(all) != 2 {
 		t.Errorf("a project that requires itself: %v %v, want uv and alpha", all, err)
 	}
+	wheel(t, wheels, "coflux_node", "0.1.0", "py3-none-any", "coflux.py", nil)
+	if _, all, err := resolve(map[string]string{"requirements.txt": "coflux-node\nalpha\n"}); err != nil || len(all) != 2 {
+		t.Errorf("a project that requires coflux-node: %v %v, want uv and alpha", all, err)
+	}
 	const backend = "import os, shutil\ndef build_wheel(to, *_):\n    os.environ['SETUPTOOLS_SCM_PRETEND_VERSION']\n    return shutil.copy('lib-1.0-py3-none-any.whl', to).rpartition('/')[2]\n"
 	wheel(t, wheels, "lib", "1.0", "py3-none-any", "lib.py", nil)
 	lib, err := os.ReadFile(filepath.Join(wheels, "lib-1.0-py3-none-any.whl"))
