@@ -133,7 +133,7 @@ func (p *placer) add(c state.Class, fit []*candidate) {
 		called := p.view.QueueFrom(c, state.TierChild)
 		queue = func(yield func(*state.Execution) bool) {
 			for e := range called {
-				if p.choose(fit, e) != nil && !yield(e) {
+				if p.choose(fit, demandOf(e, *p.target(e))) != nil && !yield(e) {
 					return
 				}
 			}

@@ -15,6 +15,8 @@ import (
 var harmless = map[string]string{
 	"look_for_alerts Faults": "there is no alert for them",
 	"submit_input FormerKey": "a question of the first format is asked again",
+	"report_result Used":     "what the execution has used is not known",
+	"end_lease Used":         "likewise",
 }
 
 // testdata/fields.baseline has the fields of all requests that the baseline knows. A field that came later is in state.Introduced, or older

@@ -58,6 +58,8 @@ func (d *decision) entitled(e *state.Execution) int64 {
 type EndLease struct {
 	Session, Execution string
 	Reason             string
+	// Used is all that it has used, if that has not come with its result.
+	Used *state.Usage `codec:",omitempty"`
 }
 
 func (r *EndLease) session() *string { return &r.Session }
@@ -65,10 +67,15 @@ func (r *EndLease) session() *string { return &r.Session }
 func (r *EndLease) decide(d *decision) (Answer, error) {
 	id, _ := state.ParseExecutionID(r.Execution)
 	old := d.Execution(id)
-	if old == nil || old.Session != r.Session || old.Lease == state.LeaseOver || old.Result != nil && old.Lease == 0 {
+	if old == nil || old.Session != r.Session {
 		return Answer{}, nil
 	}
-	d.endLease(old, r.Reason)
+	switch e := d.using(old, r.Used); {
+	case e.Lease != state.LeaseOver && (e.Result == nil || e.Lease != 0):
+		d.endLease(e, r.Reason)
+	case e != old:
+		d.Put(e)
+	}
 	return Answer{}, nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -69,9 +68,11 @@ func (d *decision) assign(m move) error {
 		tally.Executions += before.Executions
 	}
 	d.Put(tally) // once for all that the batch gives to the session
-	d.Put(&state.Served{Workspace: e.Workspace, Module: e.Module, Target: e.Target, At: d.now})
-	if len(m.names)+len(m.grant.uses) > 0 {
-		d.Put(&state.Hold{Workspace: e.Workspace, Execution: e.ID().String(), Session: s.ID, Names: strings.Join(m.names, "\n"), Uses: m.grant.uses, GPUs: m.grant.gpus})
+	served := d.Served(e.Workspace, e.Module, e.Target)
+	served.At = d.now
+	d.Put(&served)
+	if m.hold != nil {
+		d.Put(m.hold)
 	}
 	for _, starts := range m.starts {
 		d.Put(starts)
@@ -113,14 +114,14 @@ type placer struct {
 	candidates map[string][]*candidate // by workspace, those of one by session id
 	open       []string                // workspaces in which something may be placed, sorted
 	limits     *Limits
-	stock      Stock // nil while no target of an agent needs anything
+	stock      Stock // nil until something needs a resource or is expected to use much memory
 	heads      queueHeap
 	more       bool // something was left for the next batch
 	// gates are changes of those that were looked at. gated says that more of them may open once something was placed.
 	gates []func(*decision) error
 	gated bool
 	// served is when each target was served last, so that many calls of one do not hold up those of another.
-	served map[state.Class]int64
+	served map[state.Class]*state.Served
 	now    int64
 }
 
@@ -128,8 +129,8 @@ type placer struct {
 type move struct {
 	execution *state.Execution
 	to        *candidate
-	names     []string // that it needs
-	grant     grant
+	names     []string        // that it needs
+	hold      *state.Hold     // nil if it needs nothing
 	starts    []*state.Starts // of the names with a rate, when it has started
 	gate      *state.Gate
 	served    *state.Gate // behind which it has waited
@@ -139,7 +140,7 @@ type move struct {
 const maxBehind = 200
 
 func newPlacer(v *state.View, soft Soft, now int64) *placer {
-	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, served: map[state.Class]int64{}, now: now}
+	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, served: map[state.Class]*state.Served{}, now: now}
 	for _, id := range slices.Sorted(maps.Keys(soft.Sessions)) {
 		if s := v.Session(id); s != nil && s.State != state.SessionLost {
 			c := &candidate{s, soft.Sessions[id], needsOf(s)}
@@ -259,26 +260,38 @@ func (p *placer) close() {
 func (p *placer) next() (m move, ok bool) {
 	for len(p.heads) > 0 {
 		h := p.heads[0]
-		e, a := h.head, p.choose(h.fit, h.head)
-		// Behind a root that is held back by the cap stand only roots: tiers are the first order of a queue.
-		if a == nil || p.limits.closed(e.Class()) || h.moved == maxBehind {
+		e := h.head
+		wants := demandOf(e, *p.target(e))
+		a := p.choose(h.fit, wants)
+		// Behind a root that is held back by the cap stand only roots: tiers are the first order of a queue. Behind an attempt that needs more memory than
+		// others of its target, there may be one that fits.
+		passed := a == nil && e.Expects > 0 && h.passed < maxBehind
+		if a == nil && !passed || p.limits.closed(e.Class()) || h.moved == maxBehind {
 			p.more = p.more || h.moved == maxBehind
 			h.stop()
 			heap.Pop(&p.heads)
 			continue
 		}
-		p.serve(e)
+		if passed {
+			h.passed++
+		} else {
+			p.serve(e)
+		}
 		if following, ok := h.next(); ok {
 			h.head, h.turn = following, p.turn(following)
 			heap.Fix(&p.heads, 0)
 		} else {
 			heap.Pop(&p.heads)
 		}
-		if !p.alone(e) {
+		if passed || !p.alone(e) {
 			continue
 		}
 		m = move{execution: e, to: a, names: p.limits.Of(e)}
-		m.grant, _ = p.stock.room(a.session, a.needsOf(e))
+		given, _ := p.stock.room(a.session, a.needsOf(e))
+		if bytes, expected := wants.on(a.needsOf(e)); expected {
+			given.expects = bytes
+		}
+		m.hold = given.hold(e, a.session.ID, m.names)
 		if name := p.limits.behind(e.Workspace, m.names); name != "" {
 			m.gate = p.limits.gate(e.Class().Untagged(), name)
 			h.moved++
@@ -293,19 +306,23 @@ func (p *placer) next() (m move, ok bool) {
 	return move{}, false
 }
 
-// turn of an execution among those of other classes.
-func (p *placer) turn(e *state.Execution) int64 {
-	target := e.Class().Untagged()
-	if _, known := p.served[target]; !known {
-		p.served[target] = p.view.Served(e.Workspace, e.Module, e.Target)
+// target is what is remembered of the target of an execution, as this batch has changed it.
+func (p *placer) target(e *state.Execution) *state.Served {
+	class := e.Class().Untagged()
+	if p.served[class] == nil {
+		row := p.view.Served(e.Workspace, e.Module, e.Target)
+		p.served[class] = &row
 	}
-	return e.Turn(p.served[target])
+	return p.served[class]
 }
+
+// turn of an execution among those of other classes.
+func (p *placer) turn(e *state.Execution) int64 { return e.Turn(p.target(e).At) }
 
 // serve notes the turn of a target, so that others come first next time.
 func (p *placer) serve(e *state.Execution) {
-	target := e.Class().Untagged()
-	p.served[target] = max(p.served[target], p.now) + 1
+	target := p.target(e)
+	target.At = max(target.At, p.now) + 1
 }
 
 // alone tells whether no earlier attempt of the step in its workspace can still be alive: its agent said so, its lease has run
@@ -338,8 +355,11 @@ func gone(v *state.View, soft Soft, e *state.Execution) bool {
 
 // choose the least loaded agent of those that take the execution and have the resources for it. It prefers one that has the files of the run, then one of
 // another node than the attempt before it failed on; ties go by rendezvous hash, so that they spread.
-func (p *placer) choose(among []*candidate, e *state.Execution) *candidate {
-	avoid := ""
+func (p *placer) choose(among []*candidate, wants demand) *candidate {
+	if wants.expected > 0 && p.stock == nil {
+		p.stock = NewStock(p.view)
+	}
+	e, avoid := wants.Execution, ""
 	for before := range earlier(p.view, e) {
 		if before.Result != nil && before.Result.Type.Failed() {
 			avoid = before.Node
@@ -347,6 +367,7 @@ func (p *placer) choose(among []*candidate, e *state.Execution) *candidate {
 		break
 	}
 	var best *candidate
+	var short []*candidate // of memory
 	for _, c := range among {
 		if !c.takes(e) || best != nil && !c.before(best, e, avoid) {
 			continue
@@ -356,8 +377,17 @@ func (p *placer) choose(among []*candidate, e *state.Execution) *candidate {
 				continue
 			}
 		}
-		if _, ok := p.stock.room(c.session, c.needsOf(e)); ok {
+		switch _, ok := p.stock.room(c.session, c.needsOf(e)); {
+		case ok && p.stock.hasMemory(c.session, c.needsOf(e), wants):
 			best = c
+		case ok:
+			short = append(short, c)
+		}
+	}
+	if best == nil && len(short) > 0 {
+		last := p.stock.lastResort(p.view, ableSessions(p.view, e), wants)
+		if i := slices.IndexFunc(short, func(c *candidate) bool { return last != nil && c.session.ID == last.ID }); i >= 0 {
+			return short[i]
 		}
 	}
 	return best
@@ -383,7 +413,7 @@ func (p *placer) taken(m move) {
 		m.to.soft.Roots++
 	}
 	p.limits.take(m.execution.Workspace, m.names)
-	p.stock.take(m.to.session.ID, m.grant)
+	p.stock.take(m.hold)
 	for _, s := range m.starts {
 		p.limits.starts[nameOf{s.Workspace, s.Name}] = s
 	}
@@ -398,6 +428,8 @@ type queueHead struct {
 	stop func()
 	// moved is how many of the class had to wait behind the limit of a name.
 	moved int
+	// passed is how many were left in the queue because they need more memory than the others.
+	passed int
 }
 
 type queueHeap []*queueHead

@@ -19,6 +19,7 @@ var update = flag.Bool("update", false, "write golden files anew")
 
 // samples holds one request of each kind with every field set.
 func samples() []Request {
+	used := &state.Usage{CPU: 1, Memory: 2}
 	group, retry, limit, age := 3, true, 4, int64(5)
 	cache := &state.Cache{All: true, Params: []int{1}, MaxAge: &age, Namespace: "n", Version: "v"}
 	retries := &state.Retries{Limit: &limit, BackoffMin: 5, BackoffMax: 6}
@@ -38,7 +39,7 @@ func samples() []Request {
 			Arguments: []state.Value{value}, Options: call, Given: []string{"Cache"},
 			CallOptions: CallOptions{Group: &group, Items: 3}, Memo: &Memo{Off: true, Params: Params{All: true, Indexes: []int{1, 0}}}, Equal: 2, Once: true, Streams: `{"buffer":1}`},
 		&ReportResult{Session: "S", Execution: "R:1:1", Result: state.Result{Type: state.ResultError, Value: &value, Reason: "why",
-			Error: &state.Error{Type: "E", Message: "m", Retryable: &retry, Frames: []state.Frame{{File: "f", Line: 3, Name: "n", Code: "c"}}}}},
+			Error: &state.Error{Type: "E", Message: "m", Retryable: &retry, Frames: []state.Frame{{File: "f", Line: 3, Name: "n", Code: "c"}}}}, Used: used},
 		&Cancel{Workspace: "W", Execution: "R:1:1"},
 		&CancelHandles{Session: "S", Execution: "R:1:1", Handles: []string{"R:2:1"}},
 		&OpenSession{Session: "S", Project: "p", Workspace: "w", WorkspaceID: "W", Node: "N", NodeName: "n", Boot: "b", Slots: 4,
@@ -76,7 +77,7 @@ func samples() []Request {
 		&RaiseSchema{},
 		&RetireMember{ID: "N", Off: true, Destroyed: true},
 		&ExtendLease{Session: "S", Execution: "R:1:1"},
-		&EndLease{Session: "S", Execution: "R:1:1", Reason: "r"},
+		&EndLease{Session: "S", Execution: "R:1:1", Reason: "r", Used: used},
 		&NoteContact{Session: "S", Silent: 1},
 		&LoseNode{Node: "n"},
 		&KeepMember{ID: "N"},

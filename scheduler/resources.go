@@ -20,38 +20,67 @@ type Stock map[string]*inUse // by session
 type inUse struct {
 	amounts state.Amounts
 	gpus    map[int]int64 // in thousandths, by number
+	expects int64         // bytes of memory
+	holds   []*state.Hold // those with memory
 }
 
 // grant is what an execution gets of its node.
 type grant struct {
-	uses state.Amounts
-	gpus []int
+	uses    state.Amounts
+	gpus    []int
+	expects int64 // bytes of memory
+}
+
+// hold is the row by which an execution has it.
+func (g grant) hold(e *state.Execution, session string, names []string) *state.Hold {
+	if len(names)+len(g.uses) == 0 && g.expects == 0 {
+		return nil
+	}
+	return &state.Hold{Workspace: e.Workspace, Execution: e.ID().String(), Session: session, Names: strings.Join(names, "\n"), Uses: g.uses, GPUs: g.gpus, Expects: g.expects}
 }
 
 // NewStock counts what is in use.
 func NewStock(v *state.View) Stock {
 	s := Stock{}
 	for h := range v.Holds() {
-		s.take(h.Session, grant{h.Uses, h.GPUs})
+		s.take(h)
 	}
 	return s
 }
 
-func (s Stock) take(session string, g grant) {
-	if len(g.uses) == 0 {
+func (s Stock) take(h *state.Hold) {
+	if h == nil || len(h.Uses) == 0 && h.Expects == 0 {
 		return
 	}
-	used := s[session]
+	used := s[h.Session]
 	if used == nil {
-		used = &inUse{state.Amounts{}, map[int]int64{}}
-		s[session] = used
+		used = &inUse{amounts: state.Amounts{}, gpus: map[int]int64{}}
+		s[h.Session] = used
 	}
-	for name, n := range g.uses {
+	for name, n := range h.Uses {
 		used.amounts[name] += n
 	}
-	for _, gpu := range g.gpus {
-		used.gpus[gpu] += min(g.uses[state.ResourceGPU], state.One)
+	for _, gpu := range h.GPUs {
+		used.gpus[gpu] += min(h.Uses[state.ResourceGPU], state.One)
 	}
+	if used.expects += h.Expects; h.Memory() > 0 {
+		used.holds = append(used.holds, h)
+	}
+}
+
+// Expected is how many bytes of memory the executions of a session are expected to use, beyond what their targets need.
+func (s Stock) Expected(session string) int64 {
+	if used := s[session]; used != nil {
+		return used.expects
+	}
+	return 0
+}
+
+func (s Stock) memoryHolds(session string) []*state.Hold {
+	if used := s[session]; used != nil {
+		return used.holds
+	}
+	return nil
 }
 
 // Used is how much of a resource of a session is in use.

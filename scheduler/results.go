@@ -6,6 +6,8 @@ import "github.com/coflux-mesh/coflux/consensus/state"
 type ReportResult struct {
 	Session, Execution string
 	Result             state.Result
+	// Used is what it has used until then, nil if that is not known.
+	Used *state.Usage `codec:",omitempty"`
 }
 
 func (r *ReportResult) session() *string { return &r.Session }
@@ -18,6 +20,7 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 	if e.Result != nil {
 		return Answer{}, nil // the first one won; the agent may forget its own
 	}
+	e = d.using(e, r.Used)
 	if err != nil {
 		// Cancelled through an ancestor whose sweep has not come by yet: what arrives after the cancellation does
 		// not count.
@@ -36,11 +39,29 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 		}
 		result.Value = &value
 	}
+	if result.Error != nil && e.Used != nil && e.Used.Starved {
+		explained := *result.Error
+		explained.Message += ". " + starvedText(&d.View, e)
+		result.Error = &explained
+	}
 	d.finish(e, &result)
 	if result.Type == state.ResultTimeout || result.Type == state.ResultCancelled {
 		d.cancelBelow(d.begunBy(e).ID(), e.Attempt) // other ends of a parent leave its children alone
 	}
 	return Answer{}, nil
+}
+
+// using gives a copy of an execution with what it has used, and learns from that. It returns e itself if that is no news.
+func (d *decision) using(e *state.Execution, used *state.Usage) *state.Execution {
+	if used == nil || e.Used != nil && *e.Used == *used {
+		return e
+	}
+	if e.Used == nil || used.Memory >= e.Used.Memory+state.NotableMemory {
+		d.learn(e, used.Memory)
+	}
+	changed := *e
+	changed.Used = used
+	return &changed
 }
 
 // begunBy is the first of the attempts that an execution goes on from: those before it were suspended, or lost and resumed. What
@@ -63,6 +84,9 @@ func (d *decision) finish(e *state.Execution, result *state.Result) {
 		result.Reason += "; retries=, or durable=True of the workflow, would have had it tried again"
 	}
 	next, delay := d.follow(e, result)
+	if next != nil && result.Type != state.ResultRecurred {
+		next.Expects = expectsAfter(e)
+	}
 	d.end(e, result, next, delay)
 	if given == state.ResultAbandoned && result.Type != given && e.Session != "" { // it is an error now
 		d.tell(EventAbort, e.Session, e.ID())

@@ -1,6 +1,10 @@
 package scheduler
 
-import "github.com/coflux-mesh/coflux/consensus/state"
+import (
+	"cmp"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
 
 // nowDue does what comes before placement when the time of an execution has come, and again when what it waits for is final:
 // a first attempt may be a cache hit, waiting or not, and a call of a workflow becomes a run of its own.
@@ -37,10 +41,12 @@ func sizeOf(values []state.Value) (bytes int) {
 // call; what comes before the start, delay and defer, is over, but for the pauses of what recurs. Its caller waits
 // for its root, so that comes before new runs.
 func (d *decision) spawn(e *state.Execution, call *state.Step) {
+	caller := d.Run(e.Run)
 	run := &state.Run{
 		ID: d.newRunID(), Workspace: e.Workspace, Module: e.Module, Target: e.Target, CreatedAt: d.now, Steps: 1,
-		Requires: effective(d.Run(e.Run), call), Parent: e.ID().String(), Memo: call.Memo, Durable: call.Durable,
-		ScheduledAt: d.Run(e.Run).ScheduledAt, Zone: d.Run(e.Run).Zone, Priority: d.Run(e.Run).Priority, Labels: d.Run(e.Run).Labels,
+		Requires: effective(caller, call), Parent: e.ID().String(), Memo: call.Memo, Durable: call.Durable,
+		ScheduledAt: caller.ScheduledAt, Zone: caller.Zone, Priority: caller.Priority, Labels: caller.Labels,
+		FirstBy: cmp.Or(caller.CreatedBy, caller.FirstBy), FirstSchedule: cmp.Or(caller.Schedule, caller.FirstSchedule),
 	}
 	root := &state.Step{
 		Run: run.ID, Number: 1, Module: call.Module, Target: call.Target, Type: state.TypeWorkflow, Arguments: call.Arguments,

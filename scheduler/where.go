@@ -241,8 +241,12 @@ func (y *Why) hasRoom(s *state.Session, e *state.Execution) bool {
 	if y.stock == nil {
 		y.stock = NewStock(y.view)
 	}
-	_, ok := y.stock.room(s, needsOf(s)[e.Class().Untagged()])
-	return ok
+	needs, wants := needsOf(s)[e.Class().Untagged()], y.demand(e)
+	if _, ok := y.stock.room(s, needs); !ok || y.stock.hasMemory(s, needs, wants) {
+		return ok
+	}
+	last := y.stock.lastResort(y.view, ableSessions(y.view, e), wants)
+	return last != nil && last.ID == s.ID
 }
 
 // taken says that an execution waits for resources which others have, and what these hold; "" if some session has room for it.
@@ -269,7 +273,7 @@ func (y *Why) taken(e *state.Execution) (reason string, holds func(*state.Hold) 
 		needed = amountsText(needs, short[s.ID])
 	}
 	if len(parts) == 0 {
-		return "", nil
+		return y.shortOfMemory(e)
 	}
 	return fmt.Sprintf("it needs %s, and others use %s%s", needed, strings.Join(parts, ", "), onlyThere(e.Requires)), func(h *state.Hold) bool {
 		return slices.ContainsFunc(short[h.Session], func(name string) bool { return h.Uses[name] > 0 })

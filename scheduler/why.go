@@ -16,13 +16,20 @@ type Why struct {
 	limits  *Limits
 	stock   Stock
 	classes map[state.Class]string
-	started map[nameOf]string      // when what waits for a rate starts
-	crowded map[state.Class]string // which resources others use, for those that classes does not hold up
+	started map[nameOf]string // when what waits for a rate starts
+	crowded map[crowd]string  // which resources others use, for those that classes does not hold up
+}
+
+// crowd are the executions that wait for the same resources.
+type crowd struct {
+	class   state.Class
+	tier    state.Tier
+	expects int64
 }
 
 // NewWhy looks at a state.
 func NewWhy(v *state.View) *Why {
-	return &Why{view: v, classes: map[state.Class]string{}, started: map[nameOf]string{}, crowded: map[state.Class]string{}}
+	return &Why{view: v, classes: map[state.Class]string{}, started: map[nameOf]string{}, crowded: map[crowd]string{}}
 }
 
 // Queued says why a queued execution cannot start, however many slots were free; "" if it only waits for a slot.
@@ -30,7 +37,7 @@ func (y *Why) Queued(e *state.Execution) string {
 	if reason, _ := y.queued(e); reason != "" {
 		return reason
 	}
-	c := e.Class()
+	c := crowd{e.Class(), e.Tier, e.Expects}
 	if _, known := y.crowded[c]; !known {
 		y.crowded[c], _ = y.taken(e)
 	}
@@ -306,7 +313,7 @@ func (y *Why) running(on []*state.Session) (ids []string) {
 
 // ahead counts the queued executions whose turn on one of the sessions comes first, up to maxSearch.
 func (y *Why) ahead(e *state.Execution, on []*state.Session) (n int) {
-	turn := func(q *state.Execution) int64 { return q.Turn(y.view.Served(q.Workspace, q.Module, q.Target)) }
+	turn := func(q *state.Execution) int64 { return q.Turn(y.view.Served(q.Workspace, q.Module, q.Target).At) }
 	mine := turn(e)
 	for c, ok := y.view.ClassFrom(state.QueueOf(e.Workspace)); ok && c.Workspace == e.Workspace; {
 		if c.Behind != "" { // the limit of a name holds them up

@@ -70,6 +70,10 @@ type Execution struct {
 	OtherFiles bool   `codec:"of,omitempty"`
 	// CreatedBy is who had the step run again, as in Run; "" for all other attempts.
 	CreatedBy string `codec:"by,omitempty"`
+	// Used is what it has used, nil until its node has said that.
+	Used *Usage `codec:"us,omitempty"`
+	// Expects is how many bytes of memory it is expected to use because an earlier attempt ran out of memory, 0 if none did.
+	Expects int64 `codec:"xm,omitempty"`
 }
 
 // LeaseOver is the Lease of an execution of which nothing can be alive any more.
@@ -178,24 +182,27 @@ func (e *Execution) Turn(served int64) int64 {
 	return turn
 }
 
-// Served says when an execution of a target was last given to a session, log time.
+// Served is what placement remembers of a target.
 type Served struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Module    string `codec:"m"`
 	Target    string `codec:"t"`
-	At        int64  `codec:"a"`
+	// At is when an execution was last given to a session, log time.
+	At int64 `codec:"a"`
+	// Peaks are the bytes of memory that its latest executions have used, the latest last. There are none if all of these were below NotableMemory.
+	Peaks []int64 `codec:"p,omitempty"`
 }
 
 func (*Served) table() Table  { return TableServed }
 func (s *Served) key() string { return join(s.Workspace, s.Module, s.Target) }
 
-// Served is when a target of a workspace was last served, 0 for never.
-func (v *View) Served(workspace, module, target string) int64 {
+// Served gives a copy of the row of a target, or a new one if the target was never served.
+func (v *View) Served(workspace, module, target string) Served {
 	if s := one[*Served](v, TableServed, "id", join(workspace, module, target)); s != nil {
-		return s.At
+		return *s
 	}
-	return 0
+	return Served{Workspace: workspace, Module: module, Target: target}
 }
 
 // AllServed walks the targets of a workspace that were ever served.

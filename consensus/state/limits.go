@@ -74,7 +74,12 @@ type Hold struct {
 	// Uses are the resources that it has, GPUs the numbers of those among them.
 	Uses Amounts `codec:"u,omitempty"`
 	GPUs []int   `codec:"g,omitempty"`
+	// Expects is how many bytes of memory it is expected to use, if its target does not say what it needs.
+	Expects int64 `codec:"x,omitempty"`
 }
+
+// Memory is how many bytes the execution needs or is expected to use.
+func (h *Hold) Memory() int64 { return h.Uses[ResourceMemory]/One + h.Expects }
 
 func (*Hold) table() Table  { return TableHolds }
 func (h *Hold) key() string { return join(h.Workspace, h.Execution) }

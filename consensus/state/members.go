@@ -33,3 +33,16 @@ func (v *View) Member(id string) *Member { return one[*Member](v, TableMembers, 
 
 // Members walks all members by id.
 func (v *View) Members() iter.Seq[*Member] { return walk[*Member](v, TableMembers, "id", "", "") }
+
+// NodeName is the name of a node or worker, or its id if that is not known any more.
+func (v *View) NodeName(id string) string {
+	if m := v.Member(id); m != nil && m.Name != "" {
+		return m.Name
+	}
+	for s := range v.SessionsByNode(id) { // a worker is no member
+		if s.NodeName != "" {
+			return s.NodeName
+		}
+	}
+	return id
+}

@@ -27,6 +27,15 @@ func AmountText(name string, n int64) string {
 	return name + "=" + text
 }
 
+// SizeText is a number of bytes in a sentence, as pages and tables show it: 3.1 GiB.
+func SizeText(bytes int64) string {
+	text := sizeText(bytes)
+	if unit := text[len(text)-1]; unit > '9' {
+		return text[:len(text)-1] + " " + string(unit) + "iB"
+	}
+	return text + " bytes"
+}
+
 // sizeText gives three digits of a size at least.
 func sizeText(bytes int64) string {
 	for i, unit := range []string{"T", "G", "M", "K"} {

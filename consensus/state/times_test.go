@@ -11,7 +11,7 @@ func TestEveryTimeIsKnown(t *testing.T) {
 	// Numbers that are no times, times that may lie in the future, and times that the scheduler turns back itself.
 	others := map[string]bool{
 		"After": true, "At": true, "ExecuteAfter": true, "ExpiresAt": true, "First": true, "Last": true, "Lease": true, "Size": true, "Request": true, "Opens": true,
-		"Under": true, "Until": true, "Delay": true, "Timeout": true, "Due": true, "ScheduledAt": true, "Value": true, "Time": true, "Count": true, "Item": true,
+		"Under": true, "Until": true, "Delay": true, "Timeout": true, "Due": true, "ScheduledAt": true, "Value": true, "Time": true, "Count": true, "Item": true, "Expects": true,
 	}
 	for _, s := range specs {
 		row := reflect.TypeOf(s.empty()).Elem()

@@ -241,7 +241,7 @@ func (a *simAgent) act() {
 }
 
 func (a *simAgent) report(id string) *scheduler.ReportResult {
-	return &scheduler.ReportResult{Session: a.session, Execution: id, Result: a.results[id]}
+	return &scheduler.ReportResult{Session: a.session, Execution: id, Result: a.results[id], Used: a.used(id, a.results[id])}
 }
 
 // ask sends a request whose reply is lost with the stream.

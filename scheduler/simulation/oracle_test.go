@@ -110,7 +110,8 @@ func resultText(r *state.Result) string {
 		text += " " + string(r.Value.Data)
 	}
 	if r.Error != nil {
-		text += " " + r.Error.Message
+		message, _, _ := strings.Cut(r.Error.Message, ". It had ") // so much memory
+		text += " " + message
 	}
 	return text
 }

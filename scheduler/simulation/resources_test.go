@@ -1,6 +1,9 @@
 package simulation
 
 import (
+	"cmp"
+	"hash/crc32"
+
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -8,15 +11,26 @@ import (
 // simNeeds are what simTargets need: half a GPU, or a whole one and memory.
 var simNeeds = map[string]state.Amounts{
 	"a": {"gpu": state.One / 2},
-	"b": {"gpu": state.One, "memory": 3 * state.One},
+	"b": {"gpu": state.One, "memory": 3 * gib * state.One},
 }
 
 // equip gives a new session up to two GPUs, and enough of everything where it has to be able to run all there is.
 func (a *simAgent) equip() {
-	a.resources = state.Amounts{"gpu": int64(a.opens%3) * state.One, "memory": 4 * state.One}
+	a.resources = state.Amounts{"gpu": int64(a.opens%3) * state.One, "memory": 4 * gib * state.One}
 	if a.able {
-		a.resources = state.Amounts{"gpu": 1000 * state.One, "memory": 10_000 * state.One}
+		a.resources = state.Amounts{"gpu": 1000 * state.One, "memory": 10_000 * gib * state.One}
 	}
+}
+
+const gib = 1 << 30
+
+// used is what an execution says it has used. In every third history that is much: half of a small machine or more, and now and then more than the largest has.
+func (s *sim) used(id string, result state.Result) *state.Usage {
+	if s.seed%3 != 0 {
+		return nil
+	}
+	luck := crc32.ChecksumIEEE([]byte(id))
+	return &state.Usage{Memory: []int64{1, 2, 2, 3, 3, 6000, 6000, 20_000}[luck%8] * gib, Starved: result.Error != nil && luck%3 == 0}
 }
 
 // equipped tells whether a session has what an execution needs when nothing is in use.
@@ -38,9 +52,10 @@ func needsOf(e *state.Execution) state.Amounts {
 
 // spare tells whether a session has room for an execution beside those that hold something.
 func spare(v *state.View, s *state.Session, e *state.Execution) bool {
-	memory, gpus := int64(0), map[int]int64{}
+	memory, expected, gpus := int64(0), int64(0), map[int]int64{}
 	for h := range v.Holds() {
 		if h.Session == s.ID {
+			expected += h.Expects * state.One
 			memory += h.Uses["memory"]
 			for _, gpu := range h.GPUs {
 				gpus[gpu] += h.Uses["gpu"]
@@ -50,6 +65,10 @@ func spare(v *state.View, s *state.Session, e *state.Execution) bool {
 	needs := needsOf(e)
 	if memory+needs["memory"] > s.Resources["memory"] {
 		return false
+	}
+	wants := cmp.Or(needs["memory"], max(e.Expects, scheduler.Expected(v.Served(e.Workspace, e.Module, e.Target)))*state.One)
+	if guessed := expected > 0 || needs["memory"] == 0; wants > 0 && guessed && memory+expected+wants > s.Resources["memory"]/10*9 {
+		return false // it may start all the same, and has to if it would wait for ever
 	}
 	for gpu := range int(s.Resources["gpu"] / state.One) {
 		if gpus[gpu]+needs["gpu"] <= state.One {

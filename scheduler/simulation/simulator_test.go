@@ -68,6 +68,7 @@ func TestSimulator(t *testing.T) {
 
 // sim is one history. It is used by one goroutine.
 type sim struct {
+	seed      uint64
 	rng       *rand.Rand
 	ids       *rand.Rand // the leader's
 	now       int64
@@ -119,7 +120,7 @@ func simulate(seed uint64, log func(string, ...any)) (err error) {
 
 func newSim(seed uint64, log func(string, ...any)) *sim {
 	s := &sim{
-		rng: rand.New(rand.NewPCG(seed, 1)), ids: rand.New(rand.NewPCG(seed, 2)), now: 1_700_000_000_000, term: 1,
+		seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), ids: rand.New(rand.NewPCG(seed, 2)), now: 1_700_000_000_000, term: 1,
 		stores: []*state.Store{state.New(), state.New()}, oracle: newOracle(), starts: map[string]int{}, gpus: map[string][]int{}, log: log,
 	}
 	s.forgetter = &simForgetter{sim: s, rng: rand.New(rand.NewPCG(seed, 4))}

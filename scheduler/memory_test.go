@@ -1,0 +1,186 @@
+package scheduler
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+const gib = 1 << 30
+
+// machine opens a session with so many GiB of memory, which serves a workflow and a task.
+func (r *rig) machine(session string, size int64, needs state.Amounts) {
+	r.Helper()
+	w := r.workspace()
+	r.ok(&OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 99,
+		Resources: state.Amounts{state.ResourceMemory: size * gib * state.One},
+		Targets:   []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}, {Module: "m", Name: "task", Type: state.TypeTask, Needs: needs}}})
+	r.ready(session, w)
+}
+
+// ends gives an execution a value, after it has used so many bytes.
+func (r *rig) ends(id string, memory int64) {
+	r.Helper()
+	result := valueOf(r.execution(id).Session, id, "1")
+	result.Used = &state.Usage{Memory: memory}
+	r.ok(result)
+}
+
+// starves ends an execution as the kernel does.
+func (r *rig) starves(id string, memory int64) {
+	r.Helper()
+	r.ok(&ReportResult{Session: r.execution(id).Session, Execution: id, Used: &state.Usage{Memory: memory, Starved: true},
+		Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "killed", Vanished: true}}})
+}
+
+// caller starts a run, and gives a function that makes its next call.
+func (r *rig) caller() (root string, next func(...func(*SubmitStep)) string) {
+	root = r.ok(submitRun(r.workspace(), r.now)).ExecutionID
+	number := int64(0)
+	return root, func(changes ...func(*SubmitStep)) string {
+		number++
+		request := call(r.execution(root).Session, root, number)
+		for _, change := range changes {
+			change(request)
+		}
+		return r.ok(request).ExecutionID
+	}
+}
+
+func TestExpectedMemory(t *testing.T) {
+	t.Parallel()
+	repeat := func(n int, peak int64, more ...int64) (all []int64) {
+		for range n {
+			all = append(all, peak)
+		}
+		return append(all, more...)
+	}
+	for name, c := range map[string]struct {
+		needs  state.Amounts
+		before []int64
+		begin  int    // of five calls
+		why    string // the others wait
+	}{
+		"nothing is known":          {begin: 5},
+		"once says nothing":         {before: repeat(1, 3*gib), begin: 5},
+		"what fits runs at once":    {before: repeat(2, gib), begin: 5},
+		"two fit":                   {before: []int64{3 * gib, gib}, begin: 2, why: "it has needed 3 GiB of memory before. Others are expected to use 6 GiB of 8 GiB on S1"},
+		"a tenth stays free":        {before: repeat(2, 4*gib), begin: 1},
+		"too large runs alone":      {before: repeat(2, 11*gib), begin: 1, why: "no node has so much to spare, so it will run alone"},
+		"one exception of many":     {before: repeat(9, gib, 7*gib), begin: 5},
+		"old peaks are forgotten":   {before: append(repeat(5, 7*gib), repeat(19, 1<<20)...), begin: 5},
+		"what the code says counts": {needs: state.Amounts{state.ResourceMemory: 2 * gib * state.One}, before: repeat(2, 7*gib), begin: 4, why: "it needs memory=2G"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			r.machine("S1", 8, c.needs)
+			_, next := r.caller()
+			for _, peak := range c.before {
+				r.ends(next(), peak)
+			}
+			ids := []string{next(), next(), next(), next(), next()}
+			if got := r.begun(ids); len(got) != c.begin {
+				t.Fatalf("%d have begun, not %d", len(got), c.begin)
+			}
+			if got := r.where(ids[4]); !strings.Contains(got, c.why) {
+				t.Errorf("the last one: %s", got)
+			}
+			for _, id := range ids { // each has begun when those before it are over
+				r.ends(id, 0)
+			}
+		})
+	}
+}
+
+func TestSmallTasksLeaveNoTrace(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.machine("S1", 8, nil)
+	_, next := r.caller()
+	for range 3 {
+		r.ends(next(), state.NotableMemory-1)
+	}
+	e := r.execution(next())
+	if v := r.store.View(); v.Hold(e) != nil || v.Served(e.Workspace, "m", "task").Peaks != nil {
+		t.Error("something is held or remembered")
+	}
+}
+
+// Programs that have worked do not begin to wait for ever: a caller with much memory does not keep out its own calls. It does keep out new runs.
+func TestACallerDoesNotHoldUpItsCalls(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.machine("S1", 8, nil)
+	for range 2 {
+		root, next := r.caller()
+		r.ends(next(), 5*gib)
+		r.ends(root, 5*gib)
+	}
+	root, next := r.caller()
+	first, second := next(), next()
+	other, _ := r.caller()
+	if got := r.begun([]string{first, second, other}); len(got) != 1 || r.where(first) != "S1" {
+		t.Fatalf("begun are %v", got)
+	}
+	r.ends(first, 5*gib)
+	r.ends(second, 5*gib)
+	if got := r.where(other); !strings.Contains(got, "it has needed 5 GiB") {
+		t.Errorf("the next run: %s", got)
+	}
+	r.ends(root, 5*gib)
+	if got := r.where(other); got != "S1" {
+		t.Errorf("the next run, after the first: %s", got)
+	}
+}
+
+func TestOutOfMemoryIsTriedAgainWithMoreRoom(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.machine("alpha", 4, nil)
+	_, next := r.caller()
+	two := 2
+	retried, plain := next(func(c *SubmitStep) { c.Retries = &state.Retries{Limit: &two} }), next()
+	r.machine("beta", 16, nil)
+	r.starves(plain, 3*gib)
+	want := "killed. It had 3 GiB of the 4 GiB of alpha when the memory ran out. beta has 16 GiB. With retries=, it would have been tried again with more room."
+	if got := r.execution(plain).Result.Error.Message; got != want {
+		t.Errorf("without retries: %s", got)
+	}
+	onBeta := func(c *SubmitStep) { c.Requires = tagsOf("node:beta") }
+	r.ends(next(onBeta), 3*gib)
+	others := []string{next(onBeta), next(onBeta), next(onBeta)}
+	r.starves(retried, 3*gib)
+	again := state.RunOf(retried) + ":2:2"
+	if got := r.where(again); !strings.Contains(got, "an earlier attempt ran out of memory, so it is expected to need 6 GiB, and only beta has that") {
+		t.Errorf("the next attempt: %s", got)
+	}
+	r.now++
+	if got := r.where(next()); got != "alpha" && got != "beta" {
+		t.Errorf("a call behind it: %s", got)
+	}
+	r.ends(others[0], gib)
+	r.ends(others[1], gib)
+	if got := r.where(again); got != "beta" {
+		t.Errorf("when there is room: %s", got)
+	}
+}
+
+// What a cancelled execution has used comes after its result. A repeat teaches nothing.
+func TestUsageAfterTheResult(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.machine("S1", 8, nil)
+	_, next := r.caller()
+	id := next()
+	r.ok(&Cancel{Workspace: r.workspace(), Execution: id})
+	r.drain()
+	for range 2 {
+		r.ok(&EndLease{Session: "S1", Execution: id, Used: &state.Usage{CPU: 7, Memory: gib}})
+	}
+	e := r.execution(id)
+	if peaks := r.store.View().Served(e.Workspace, "m", "task").Peaks; e.Used == nil || e.Used.CPU != 7 || e.Result.Type != state.ResultCancelled || len(peaks) != 1 {
+		t.Errorf("used %+v, result %v, peaks %v", e.Used, e.Result.Type, peaks)
+	}
+}
