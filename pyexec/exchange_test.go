@@ -253,6 +253,8 @@ func (h *scriptHost) Result(r Result) {
 	h.note("%s", s)
 }
 
+func (h *scriptHost) Used(Usage) {}
+
 func (h *scriptHost) Terminated() { h.note("terminated"); close(h.ended) }
 func (h *scriptHost) Lost()       { h.note("lost"); close(h.ended) }
 

@@ -51,7 +51,7 @@ type executor struct {
 	lent      []string // files of this program that it was given, see lend.go
 	tail      []byte
 	limit     *time.Timer
-	used      usage
+	used      history
 }
 
 // startExecutor starts a process, as a fork if from is a fork server, and returns it before it is ready.
@@ -160,7 +160,7 @@ func (e *executor) assign(x *execution) bool {
 		return true
 	}
 	if e.used.calls == 1 { // later ones are of the same target
-		e.boundMemory(x.limits.Memory)
+		e.confine(x)
 	}
 	if x.job.Timeout > 0 {
 		x.mu.Lock()
@@ -172,17 +172,6 @@ func (e *executor) assign(x *execution) bool {
 		written(x.job.ExecutionID)
 	}
 	return true
-}
-
-// boundMemory bounds the memory that the process uses together with everything that it will start, if that is possible. Each of them has the limit by
-// itself anyway. Executors without a limit get no control group, because making one costs more than most executions.
-func (e *executor) boundMemory(limit int64) {
-	if limit == 0 {
-		return
-	}
-	if err := e.proc.BoundMemory(limit); err != nil && e.pool.first("bound") {
-		e.pool.log.Info("limits of memory bound each process of an execution, not all of them together", "reason", err)
-	}
 }
 
 // onLine handles one protocol line; the tap calls it one line at a time.
@@ -392,6 +381,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 		e.pool.requeue(x)
 	} else if x != nil {
 		x.logLeftRunning(s.Left)
+		x.accountEnd(s)
 		x.end(x.outcome(s))
 	}
 	e.mu.Lock()

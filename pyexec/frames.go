@@ -91,11 +91,13 @@ func onResult(x *execution, _ int64, params json.RawMessage) error {
 		Result *Value `json:"result"`
 		Linger Millis `json:"linger_ms"` // ours: how long threads and exit handlers may go on
 		leftovers
+		ownFigures
 	}
 	if err := parse(params, &p); err != nil {
 		x.deliver(Result{Error: internal(fmt.Sprintf("the result could not be read: %v", err))})
 		return nil
 	}
+	x.measure(p.usage())
 	x.deliver(Result{Value: p.Result, Release: x.exec.hold(p.Result), linger: p.Linger.Duration(), after: p.leftovers})
 	return nil
 }
@@ -104,6 +106,7 @@ func onError(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
 		Error  raisedWire `json:"error"`
 		Linger Millis     `json:"linger_ms"`
+		ownFigures
 	}
 	if err := parse(params, &p); err != nil {
 		x.deliver(Result{Error: internal(fmt.Sprintf("the error could not be read: %v", err))})
@@ -111,6 +114,7 @@ func onError(x *execution, _ int64, params json.RawMessage) error {
 	}
 	failure := p.Error.failure()
 	explainMemoryError(failure, x.limits)
+	x.measure(p.usage())
 	x.deliver(Result{Error: failure, linger: p.Linger.Duration()})
 	return nil
 }

@@ -42,6 +42,7 @@ type Caller interface {
 	WarnOnce(text string)                                 // about what holds for all executions of a run: its log needs it once
 	DefineMetric(key string, definition MetricDefinition) // before the first point
 	Metric(key string, value float64, at *float64)        // at nil = now, in seconds since the start
+	Used(Usage)                                           // so far: before Result, and again when the process has ended
 	Result(Result)                                        // exactly once unless killed
 	Terminated()                                          // the process group is gone and reaped
 	Lost()                                                // killed by the supervisor or the fence before a result

@@ -115,6 +115,7 @@ type testHost struct {
 	logs  []string
 	group []string
 	res   *Result
+	used  []Usage
 	value json.RawMessage // the result's, file or not
 	refs  []string        // the result's references, fragments with their content in place of the file
 	over  string          // terminated | lost
@@ -394,6 +395,12 @@ func withContent(t testing.TB, ref json.RawMessage) string {
 		t.Error(err)
 	}
 	return string(text)
+}
+
+func (h *testHost) Used(u Usage) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.used = append(h.used, u)
 }
 
 func (h *testHost) Terminated() { h.finish("terminated") }

@@ -41,7 +41,8 @@ type Pool struct {
 	log      hclog.Logger
 	null     *os.File
 
-	groups confine.Groups // of executors that have a limit of memory; from Start on
+	groups confine.Groups // of executors; from Start on
+	quick  sync.Map       // see isQuick
 	until  atomic.Int64   // see AliveUntil
 
 	wg    sync.WaitGroup // executors and starts

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
 const (
@@ -28,14 +30,17 @@ type kind struct {
 	needs          bool // resources of the node
 }
 
-// usage is what a process was used for. The executor's mu guards it, except kind, which is set with the first call.
-type usage struct {
+// history is what a process was used for. The executor's mu guards it, except kind, which is set with the first call.
+type history struct {
 	kind    kind
 	calls   int
 	since   time.Time
 	leased  bool
 	extra   time.Duration // of the lease, as the supervisor knows it
 	stopped bool          // it gets nothing more
+	grouped bool          // it has a control group
+	// total is what is known to be used since its start, and before is what was known when it got its latest execution.
+	total, before supervisor.Usage
 }
 
 // leftovers is what the SDK says at the end of a call about what it has left.
@@ -115,6 +120,7 @@ func (e *executor) take(x *execution) bool {
 	if e.used.calls++; e.used.calls == 1 {
 		e.used.kind, e.used.since = x.kind, time.Now()
 	}
+	e.used.before = e.used.total
 	x.exec, x.began, e.execution, e.tail = e, time.Now(), x, nil
 	return true
 }

@@ -64,6 +64,7 @@ type execution struct {
 	releasing       bool                    // it is about to give its slot back
 	unsaved         checkpointWrites        // that were not sent yet
 	saving          int                     // how many requests with others wait for an answer
+	used, told      *state.Usage            // the latest figures, and those that went with the result
 }
 
 var _ pyexec.Caller = (*execution)(nil)
@@ -233,8 +234,8 @@ func (a *Agent) forgetLocked(e *execution) {
 	}
 	delete(a.executions, e.id)
 	a.known.Add(e.id)
-	if (e.extended || len(e.writes) > 0) && !e.void {
-		a.askLocked(&scheduler.EndLease{Session: a.session, Execution: e.id}, nil)
+	if untold := e.untoldLocked(); (e.extended || len(e.writes) > 0 || untold != nil) && !e.void {
+		a.askLocked(&scheduler.EndLease{Session: a.session, Execution: e.id, Used: untold}, nil)
 	}
 	if c := a.runs[e.run]; c != nil {
 		if c.live--; c.live == 0 {
@@ -298,12 +299,12 @@ func (e *execution) report(result state.Result) {
 	if e.reported || e.aborted || e.void {
 		return
 	}
-	e.reported = true
+	e.reported, e.told = true, e.used
 	e.writeLocked()
 	e.saveLocked()
 	e.releaseSlotLocked()
 	e.boundLocked()
-	e.a.askLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result}, e.resultAnswered)
+	e.a.askLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.used}, e.resultAnswered)
 }
 
 // resultAnswered is called when the result is committed, or refused for good because the leader has decided otherwise.

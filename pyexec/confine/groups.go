@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,6 +44,9 @@ func OpenGroups() Groups {
 	}
 	if err := enableMemory(dir); err != nil {
 		return Groups{Why: fmt.Sprintf("the control group %s cannot be used: %v", dir, err)}
+	}
+	if setGroup(dir, "cgroup.subtree_control", "+cpu") == nil {
+		setWeight(filepath.Join(dir, nodeGroup), float64(runtime.NumCPU()+2)) // more than all executions that fit the machine
 	}
 	return Groups{Dir: dir}
 }
@@ -122,51 +126,6 @@ func (g Groups) Sweep() {
 	for _, dir := range left {
 		os.Remove(dir)
 	}
-}
-
-// Group is the control group of one process with everything that it starts, wherever that goes.
-type Group struct{ dir string }
-
-// New makes a group.
-func (g Groups) New(name string) (Group, error) {
-	if g.Dir == "" {
-		return Group{}, errors.New("there is no control group to make others in")
-	}
-	dir := filepath.Join(g.Dir, groupPrefix+"-"+name)
-	os.Remove(dir) // that of an earlier node
-	return Group{dir}, os.Mkdir(dir, 0o755)
-}
-
-// Bound moves a process into the group and bounds the memory of the group. Pages that the process shares with the one that forked it are not
-// counted, because they were there before.
-func (g Group) Bound(pid int, memory int64) error {
-	setGroup(g.dir, "memory.swap.max", "0") // an execution over its limit is to fail, not to become slow
-	setGroup(g.dir, "memory.oom.group", "1")
-	if err := setGroup(g.dir, "memory.max", strconv.FormatInt(memory, 10)); err != nil {
-		return err
-	}
-	return setGroup(g.dir, "cgroup.procs", strconv.Itoa(pid))
-}
-
-// Exceeded says whether the kernel has ended processes of the group because it was over its limit.
-func (g Group) Exceeded() bool {
-	b, _ := os.ReadFile(filepath.Join(g.dir, "memory.events"))
-	for line := range strings.Lines(string(b)) {
-		if n, ok := strings.CutPrefix(strings.TrimSpace(line), "oom_kill "); ok {
-			return n != "0"
-		}
-	}
-	return false
-}
-
-// Remove removes the group if it is empty. Otherwise it kills its processes and returns false: call it again.
-func (g Group) Remove() bool {
-	err := os.Remove(g.dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		setGroup(g.dir, "cgroup.kill", "1")
-		return false
-	}
-	return true
 }
 
 // words reads a file of a control group; nil if there is none.

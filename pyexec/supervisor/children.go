@@ -47,9 +47,9 @@ func readChildren(fd int) (pids []int) {
 // ownChildren lists the children of every thread of this process. The kernel may leave one out if another one ends meanwhile, so the list
 // counts when it was the same twice.
 func ownChildren() []int {
-	last := listChildren()
+	last := childrenIn("/proc/self/")
 	for range 20 {
-		again := listChildren()
+		again := childrenIn("/proc/self/")
 		if slices.Equal(last, again) {
 			break
 		}
@@ -58,14 +58,15 @@ func ownChildren() []int {
 	return last
 }
 
-func listChildren() []int {
-	tasks, err := os.ReadDir("/proc/self/task")
+// childrenIn lists the children of every thread of the process with that directory in /proc.
+func childrenIn(dir string) []int {
+	tasks, err := os.ReadDir(dir + "task")
 	if err != nil {
 		return nil
 	}
 	var pids []int
 	for _, t := range tasks {
-		b, err := os.ReadFile("/proc/self/task/" + t.Name() + "/children")
+		b, err := os.ReadFile(dir + "task/" + t.Name() + "/children")
 		if err != nil {
 			continue
 		}

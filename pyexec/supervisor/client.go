@@ -28,7 +28,7 @@ type Settings struct {
 	Scratch string         // the directory of its log
 	Limits  confine.Limits // of each process but fork servers, because their forks would inherit what they have used of it
 	User    *confine.User  // runs the processes; nil = the user of this program
-	Groups  confine.Groups // for Process.BoundMemory
+	Groups  confine.Groups // for Process.Confine
 	Grace   time.Duration  // between SIGTERM and SIGKILL for what Process.End ends, and for what a process leaves running; 0 = no SIGTERM
 }
 
@@ -124,7 +124,7 @@ func (c *Client) Busy() bool {
 // Spawn starts a process and returns when it has started. The function ended is called once, from another goroutine, when the process is reaped
 // and nothing that it had started is alive.
 func (c *Client) Spawn(spec Spec, ended func(ExitStatus)) (*Process, error) {
-	p := &Process{client: c, started: make(chan error, 1), done: make(chan error, 1), ended: ended}
+	p := &Process{client: c, started: make(chan error, 1), done: make(chan message, 1), over: make(chan struct{}), ended: ended}
 	c.mu.Lock()
 	if c.procs == nil {
 		c.mu.Unlock()
@@ -258,7 +258,7 @@ func (c *Client) hear(m message) {
 		if p == nil {
 			return
 		}
-		p.pid = m.Pid
+		p.pid, p.base = m.Pid, m.Memory
 		if m.Op == "failed" {
 			p.started <- errors.New(m.Text)
 			return
@@ -269,17 +269,13 @@ func (c *Client) hear(m message) {
 		c.mu.Lock()
 		p := c.procs[m.ID]
 		c.mu.Unlock()
-		if p == nil {
-			return
+		if p != nil {
+			p.done <- m
 		}
-		if m.Text != "" {
-			p.done <- errors.New(m.Text)
-			return
-		}
-		p.done <- nil
 	case "exited":
 		if p := c.take(m.ID); p != nil && m.Status != nil {
-			p.stopAsking()
+			p.used = m.Status.Used
+			close(p.over)
 			if !p.live { // it ended so soon that its end was reported before its start
 				p.live = true
 				p.started <- nil
@@ -301,7 +297,7 @@ func (c *Client) bury() {
 	c.procs = nil
 	c.mu.Unlock()
 	for _, p := range procs {
-		p.stopAsking()
+		close(p.over)
 		if !p.live {
 			p.started <- ErrGone
 			continue

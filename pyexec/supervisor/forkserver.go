@@ -31,6 +31,8 @@ type forkServer struct {
 	reaped  chan ExitStatus        // gets how it has ended, when its group is gone
 	pending map[uint64]*time.Timer // the limits of the forks that it was asked for
 	dead    bool
+	pid     int
+	base    int64 // the memory that its forks share with it; it belongs to listenTo
 }
 
 // fork asks a fork server for an executor. If it does not make one, the node is told and starts the executor in another way.
@@ -111,6 +113,7 @@ func (s *server) tryForkServer(m message) error {
 		r.Close()
 		return err
 	}
+	t.pid = pid
 	s.afterStart(pid)
 	go func() { t.said <- readTail(r) }()
 	go s.listenTo(t)
@@ -164,6 +167,7 @@ func (s *server) listenTo(t *forkServer) {
 		switch {
 		case json.Unmarshal(buf[:n], &a) != nil:
 		case a.Ready:
+			t.base = confine.Figures(procDir(t.pid) + "status")["RssAnon"]
 			s.out.put(message{Op: string(ForkServerReady), ID: t.id})
 		case a.Refused != "":
 			s.out.put(message{Op: string(ForkServerRefused), ID: t.id, Text: a.Refused})
@@ -200,7 +204,7 @@ func (s *server) forked(t *forkServer, id uint64, pid int) {
 	// Nothing is reaped while the lock is held. So a child that has ended was reaped before, or is known when it is reaped.
 	known := ok && pid > 0 && s.procs[pid] == 0 && unix.Waitid(unix.P_PID, pid, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == nil
 	if known {
-		s.procs[pid] = id
+		s.procs[pid], s.meters[id] = id, newMeter(pid, t.base)
 		unix.Setpgid(pid, pid) // it has started nothing yet; killing its group must find one
 		if s.User == nil {     // otherwise it has done both itself
 			setMark(pid, markOf(s.Boot, id))
@@ -216,7 +220,7 @@ func (s *server) forked(t *forkServer, id uint64, pid int) {
 		return
 	}
 	limit.Stop()
-	s.out.put(message{Op: "started", ID: id, Pid: pid})
+	s.out.put(message{Op: "started", ID: id, Pid: pid, Memory: t.base})
 	s.watch(pid)
 }
 

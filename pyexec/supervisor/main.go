@@ -69,6 +69,7 @@ func run(starts chan<- func()) error {
 	go s.memory.run()
 	go s.out.run()
 	go s.reapOrphans()
+	go s.sampleAll()
 	quiet := s.serve()
 	s.fencing.Store(true)
 	alone := s.killEverything(5 * time.Second)

@@ -29,7 +29,10 @@ type Process struct {
 	pid     int
 	live    bool // its start was reported; owned by Client.listen
 	started chan error
-	done    chan error // the answer to ask, or the end
+	base    int64
+	done    chan message  // the answer to ask
+	over    chan struct{} // closed at its end, when used is set
+	used    Usage
 	ended   func(ExitStatus)
 }
 
@@ -54,31 +57,44 @@ func (p *Process) Lease(extra time.Duration) {
 	p.client.send(message{Op: "lease", ID: p.id, Extra: int64(extra)}, nil)
 }
 
-// BoundMemory bounds the memory, in bytes, that the process uses together with everything that it starts. It returns when that is done. Its
-// error says why it is not possible.
-func (p *Process) BoundMemory(memory int64) error {
+// Confine puts the process, and everything that it will start, into a control group. memory bounds the group, in bytes, and processors is its weight
+// when they are short; 0 = no limit, and the weight of one. It returns when that is done. Its error says why it is not possible.
+func (p *Process) Confine(memory int64, processors float64) error {
 	if p.client.groups.Dir == "" {
 		return errors.New(p.client.groups.Why)
 	}
-	return p.ask(message{Op: "boundMemory", ID: p.id, Memory: memory})
+	_, err := p.ask(message{Op: "confine", ID: p.id, Memory: memory, Processors: processors})
+	return err
 }
+
+// Measure gives what the process has used so far, or until its end.
+func (p *Process) Measure() Usage {
+	used, _ := p.ask(message{Op: "measure", ID: p.id}) // without a supervisor, nothing is known
+	return used
+}
+
+// Base is the resident memory, in bytes, that the process had at its start and that is not its own.
+func (p *Process) Base() int64 { return p.base }
 
 // EndStrays ends what the process has started and left in other groups and sessions. It returns when nothing of that is alive.
-func (p *Process) EndStrays() error { return p.ask(message{Op: "endStrays", ID: p.id}) }
-
-// ask waits for the supervisor's answer, or for the end of the process. One question is asked at a time.
-func (p *Process) ask(m message) error {
-	if err := p.client.send(m, nil); err != nil {
-		return err
-	}
-	return <-p.done
+func (p *Process) EndStrays() error {
+	_, err := p.ask(message{Op: "endStrays", ID: p.id})
+	return err
 }
 
-// stopAsking lets ask return, because the process has ended.
-func (p *Process) stopAsking() {
+// ask waits for the supervisor's answer, or for the end of the process. One question is asked at a time.
+func (p *Process) ask(m message) (Usage, error) {
+	if err := p.client.send(m, nil); err != nil {
+		return Usage{}, err
+	}
 	select {
-	case p.done <- nil:
-	default:
+	case answer := <-p.done:
+		if answer.Text != "" {
+			return Usage{}, errors.New(answer.Text)
+		}
+		return answer.Used, nil
+	case <-p.over:
+		return p.used, nil
 	}
 }
 
@@ -91,7 +107,9 @@ type ExitStatus struct {
 	CPU int64 `json:"cpu,omitempty"` // seconds of processor time, with that of the children that it has waited for
 	OOM bool  `json:"oom,omitempty"` // the kernel ended some process at about that time because memory was short
 
-	Over bool `json:"over,omitempty"` // the kernel ended it because it was over the limit of BoundMemory
+	Over bool `json:"over,omitempty"` // the kernel ended it because it was over the limit of Confine
+
+	Used Usage `json:"used,omitzero"`
 
 	Left []string `json:"left,omitempty"` // the commands of processes that it had left running, and that were ended
 }
@@ -117,7 +135,7 @@ func (s ExitStatus) Explain(l confine.Limits) string {
 	case s.Over:
 		return fmt.Sprintf("%s: with all that it had started it has used more memory than its limit of %d MiB", s, l.Memory>>20)
 	case killed && s.OOM:
-		return fmt.Sprintf("%s: the kernel ended a process at that time because memory was short, probably this one; give it a limit of memory or a machine with more", s)
+		return fmt.Sprintf("%s: the kernel ended a process at that time because memory was short, probably this one", s)
 	}
 	return s.String()
 }

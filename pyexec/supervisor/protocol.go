@@ -16,8 +16,8 @@ import (
 // one reads everything that was sent before, then EOF.
 //
 //	node -> supervisor  spawn (+fds) | fork (+fds, from a fork server) | forkServer (start one) | kill | end (with the grace)
-//	                    lease (begins, or is changed) | boundMemory | endStrays | killall | alive | peers | quit
-//	supervisor -> node  started | failed | notForked | done (answers boundMemory and endStrays) | exited | fenced
+//	                    lease (begins, or is changed) | confine | measure | endStrays | killall | alive | peers | quit
+//	supervisor -> node  started | failed | notForked | done (answers confine, measure and endStrays) | exited | fenced
 //	                    forkServerReady | forkServerRefused | forkServerEnded
 //
 // Both sides are the same program, so the messages may change with each version.
@@ -39,8 +39,10 @@ type message struct {
 	Extra int64       `json:"extra,omitempty"` // nanoseconds
 	Peers []Statement `json:"peers,omitempty"`
 
-	From   uint64 `json:"from,omitempty"`   // the fork server
-	Memory int64  `json:"memory,omitempty"` // bytes
+	From       uint64  `json:"from,omitempty"`   // the fork server
+	Memory     int64   `json:"memory,omitempty"` // bytes: the limit, or with started what Process.Base gives
+	Processors float64 `json:"processors,omitempty"`
+	Used       Usage   `json:"used,omitzero"`
 
 	Pid    int         `json:"pid,omitempty"`
 	Status *ExitStatus `json:"status,omitempty"`

@@ -73,22 +73,26 @@ func (s *server) reapOne() bool {
 	s.mu.Unlock()
 	s.reaping.Unlock()
 	if ours {
-		s.ended(id, pid, ws, int64(used.Utime.Sec+used.Stime.Sec))
+		s.ended(id, pid, ws, &used)
 	}
 	return true
 }
 
 // ended reports a process as soon as nothing that it has started is alive.
-func (s *server) ended(id uint64, pgid int, ws syscall.WaitStatus, cpu int64) {
+func (s *server) ended(id uint64, pgid int, ws syscall.WaitStatus, used *syscall.Rusage) {
 	status := &ExitStatus{Code: ws.ExitStatus()}
+	if m := s.meterOf(id); m != nil {
+		status.Used = m.end(used)
+	}
 	if ws.Signaled() {
-		status.Signal, status.CPU = int(ws.Signal()), cpu
+		status.Signal, status.CPU = int(ws.Signal()), int64(used.Utime.Sec+used.Stime.Sec)
 		status.OOM = ws.Signal() == unix.SIGKILL && s.memory.recent()
 		status.Over = ws.Signal() == unix.SIGKILL && s.overMemory(id)
 	}
 	report := func() {
 		s.mu.Lock()
 		s.grace.over(id)
+		delete(s.meters, id)
 		status.Gone = s.leases.over(id) || s.fencing.Load()
 		s.mu.Unlock()
 		if !s.forkServerGone(id, *status) {

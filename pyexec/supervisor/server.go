@@ -34,9 +34,9 @@ type server struct {
 	childList int // the file that lists the children of the main thread, -1 = there is none
 
 	mu          sync.Mutex
-	procs       map[int]uint64           // from the pid of the leader of a group to the id of the Process
-	forkServers map[uint64]*forkServer   // not yet reaped
-	bounded     map[uint64]confine.Group // of executors with a limit of memory
+	procs       map[int]uint64         // from the pid of the leader of a group to the id of the Process
+	forkServers map[uint64]*forkServer // not yet reaped
+	meters      map[uint64]*meter      // of executors whose end was not reported
 	grace       graces
 	leases      leases
 
@@ -61,7 +61,7 @@ func newServer(conn *net.UnixConn, settings Settings, starts chan<- func()) (*se
 		memory:      newOOMWatch(),
 		procs:       map[int]uint64{},
 		forkServers: map[uint64]*forkServer{},
-		bounded:     map[uint64]confine.Group{},
+		meters:      map[uint64]*meter{},
 		grace:       newGraces(),
 		leases:      leases{},
 		starts:      starts,
@@ -167,8 +167,10 @@ func (s *server) handle(m message, fds []int) {
 		s.end(m.ID)
 	case "lease":
 		s.lease(m.ID, time.Duration(m.Extra))
-	case "boundMemory":
-		s.boundMemory(m)
+	case "confine":
+		s.confine(m)
+	case "measure":
+		s.measure(m.ID)
 	case "endStrays":
 		s.endStrays(m.ID)
 	case "killall":

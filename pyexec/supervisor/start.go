@@ -19,13 +19,17 @@ func (s *server) spawn(m message, fds []int) {
 	}
 	s.mu.Lock()
 	pid, err := s.exec(m.ID, m.Argv, m.Env, m.Dir, files, s.Limits)
+	base := ownPeak()
+	if err == nil {
+		s.meters[m.ID] = newMeter(pid, base)
+	}
 	s.mu.Unlock()
 	if err != nil {
 		s.out.put(message{Op: "failed", ID: m.ID, Text: fmt.Sprintf("cannot start %s: %v", m.Argv[0], err)})
 		return
 	}
 	s.afterStart(pid) // before the node hears of the executor and gives it work
-	s.out.put(message{Op: "started", ID: m.ID, Pid: pid})
+	s.out.put(message{Op: "started", ID: m.ID, Pid: pid, Memory: base})
 }
 
 // exec starts a process in a group of its own. The thread that starts processes calls it, with mu held.

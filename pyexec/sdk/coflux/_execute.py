@@ -6,7 +6,7 @@ import os
 import sys
 import time
 
-from coflux import _context, _errors, _handles, _json, _leaving, _limits, _lookups, _output, _script, _snapshot, _target
+from coflux import _context, _errors, _handles, _json, _leaving, _limits, _lookups, _output, _preload, _script, _snapshot, _target
 from coflux._channel import Channel
 from coflux._codec import deserialize, is_exact
 from coflux._parameters import unwrapped
@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from typing import Any
 
     from coflux._again import Process
+
+_usage = _preload.apart(lambda: __import__("coflux._usage")._usage)  # a project may have a resource.py
 
 _READY = _json.dumps({"method": "ready", "params": {"version": API_VERSION}}) + b"\n"
 
@@ -130,11 +132,11 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
             raise
         _leaving.flush()
         context.explain(exc)
-        context.end("execution_error", {"error": describe(exc, target)}, _leaving.LEAST)
+        context.end("execution_error", {"error": describe(exc, target), "used": _usage.so_far()}, _leaving.LEAST)
     else:
         _leaving.flush()
         freed = {} if process is None else process.freed(context)
-        context.end("execution_result", {"result": result, **freed}, _leaving.linger(params, began, target, value))
+        context.end("execution_result", {"result": result, "used": _usage.so_far(), **freed}, _leaving.linger(params, began, target, value))
         if process is not None and freed:
             process.restore()
             return True

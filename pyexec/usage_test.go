@@ -1,0 +1,93 @@
+package pyexec
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"golang.org/x/sys/unix"
+)
+
+// usedBy runs a target of the module hungry, and gives what the Host knew at its result.
+func (e *engine) usedBy(t *testing.T, target string, arguments ...any) Usage {
+	t.Helper()
+	h := e.start(Job{Module: "hungry", Target: target, Arguments: values(t, arguments...)})
+	<-h.got
+	if target != "again" {
+		e.pool.Kill(h.id)
+	}
+	h.wait(t)
+	if len(h.used) == 0 {
+		t.Fatalf("%s has used nothing: %s", target, h.ends())
+	}
+	return h.used[0]
+}
+
+func hungry(t *testing.T, groups confine.Groups) *engine {
+	return newEngine(t, func(c *Config) { c.Modules, c.Executor, c.Keep = []string{"hungry"}, ahead, 1 }, func(p *Pool) { p.openGroups = func() confine.Groups { return groups } })
+}
+
+func TestUsage(t *testing.T) {
+	t.Parallel()
+	usage(t, confine.Groups{Why: "there are none"})
+}
+
+func TestUsageInGroups(t *testing.T) { usage(t, needGroups(t)) }
+
+// What the module has made at its import, and the cache of files, count for no execution.
+func usage(t *testing.T, groups confine.Groups) {
+	const mib = 1 << 20
+	e, grouped := hungry(t, groups), groups.Dir != ""
+	for target, c := range map[string]struct {
+		least, most int64 // MiB
+		cpu         time.Duration
+		exact       bool
+	}{
+		"spike":    {195, 235, 250 * time.Millisecond, true},
+		"children": {240, 350, 800 * time.Millisecond, true},
+		"dies":     {195, 235, 250 * time.Millisecond, true},
+		"files":    {0, 35, 0, false},
+	} {
+		if target == "files" && inMemory(t) {
+			continue
+		}
+		u := e.usedBy(t, target)
+		if u.Memory < c.least*mib || u.Memory > c.most*mib || u.CPU < c.cpu || u.Exact != (c.exact && grouped) {
+			t.Errorf("%s: %d MiB, %+v", target, u.Memory/mib, u)
+		}
+		if target == "files" && (u.Read/mib != 200 || u.Written/mib != 200) {
+			t.Errorf("%s has read %d MiB and written %d", target, u.Read/mib, u.Written/mib)
+		}
+	}
+	first, second, third := e.usedBy(t, "again", 100, 0.5), e.usedBy(t, "again", 1, 0), e.usedBy(t, "again", 150, 0)
+	if first.Memory < 95*mib || second.Memory > 0 || third.Memory < 145*mib || third.Exact || second.CPU >= first.CPU {
+		t.Errorf("calls in one process: %+v, %+v, %+v", first, second, third)
+	}
+}
+
+// inMemory tells whether temporary files are in memory, where they are no cache.
+func inMemory(t *testing.T) bool {
+	var system unix.Statfs_t
+	return unix.Statfs(t.TempDir(), &system) == nil && system.Type == unix.TMPFS_MAGIC
+}
+
+func TestWeightsOfGroups(t *testing.T) {
+	groups := needGroups(t)
+	controllers, _ := os.ReadFile(filepath.Join(groups.Dir, "cgroup.subtree_control"))
+	if !slices.Contains(strings.Fields(string(controllers)), "cpu") {
+		t.Skip("the control group has no control of the processors")
+	}
+	if got := hungry(t, groups).start(Job{Module: "hungry", Target: "weight"}).wait(t).ends(); got != "terminated 200" {
+		t.Error(got)
+	}
+}
+
+// A group that only measures does not end what a shell command has left in the background.
+func TestBackgroundInGroups(t *testing.T) {
+	needGroups(t)
+	eachWay(t, background)
+}
