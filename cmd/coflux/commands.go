@@ -42,7 +42,7 @@ type group struct {
 func groups() []group {
 	return []group{
 		{"Start", "submit, run, backfill, deploy", startCommands()},
-		{"See", "runs, workflows, queue, logs, why, open", seeCommands()},
+		{"See", "runs, workflows, queue, logs, why, costs, open", seeCommands()},
 		{"Control", "runs cancel, runs rerun, inputs respond, workspaces pause", controlCommands()},
 		{"Schedules", "schedules, schedules create, schedules pause", scheduleCommands()},
 		{"Machines", "nodes, worker, join-token, backup save", machineCommands()},
@@ -102,6 +102,8 @@ func seeCommands() []command {
 			make: func() options { return &openOptions{} }},
 		{name: "logs", args: "RUN[:STEP[:ATTEMPT]]", short: "Show what a run logged and printed", min: 1, max: 2, make: func() options { return &logsOptions{} }},
 		{name: "why", args: "RUN[:STEP]", short: "Say what a run or a step waits for, and what would free it", min: 1, max: 1, long: whyHelp, make: func() options { return &whyOptions{} }},
+		{name: "costs", args: "[RUN]", short: "Show what uses the machines: processor time and memory, by workflow, person and more", max: 1, long: costsHelp,
+			make: func() options { return &costsOptions{} }},
 		{name: "queue", lists: true, short: "Show what is queued and running", make: func() options { return &queueOptions{} }},
 		{name: "manifests inspect", lists: true, short: "List the registered workflows", make: func() options { return &manifestsInspectOptions{} }},
 		{name: "inputs list", short: "List the questions that runs ask people and wait for", make: func() options { return &inputsListOptions{} }},

@@ -74,11 +74,15 @@ func (t *tree) fold(name string, steps []*client.Step, depth int) {
 			worst = f.failures[note]
 		}
 	}
-	if len(worst) == 0 {
-		t.lines = append(t.lines, l)
+	if len(worst) > 0 {
+		l = append(l, span{red, "  " + resultNote(worst[0])})
+	}
+	if used := usedText(f.attempts...); used != "" {
+		l = append(l, span{dim, "  " + used})
+	}
+	if t.lines = append(t.lines, l); len(worst) == 0 {
 		return
 	}
-	t.lines = append(t.lines, append(l, span{red, "  " + resultNote(worst[0])}))
 	t.source(worst[0], depth)
 	var calls []string
 	for _, s := range steps {
@@ -134,6 +138,7 @@ type folded struct {
 	retried  int
 	from, to time.Time                   // of the first and the last one; zero if none has begun
 	failures map[string][]*client.Result // by what they say
+	attempts []*client.Execution         // the latest of each
 }
 
 func (t *tree) countUp(steps []*client.Step) folded {
@@ -142,6 +147,7 @@ func (t *tree) countUp(steps []*client.Step) folded {
 		attempt, e := s.Latest()
 		state := stateOf(e)
 		f.states[state]++
+		f.attempts = append(f.attempts, e)
 		if s.Failed(attempt) != nil {
 			f.retried++
 		}

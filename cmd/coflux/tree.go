@@ -106,6 +106,9 @@ func (t *tree) stepLine(s *client.Step, depth int) line {
 	if before := retriesNote(s, attempt); before != "" {
 		l = append(l, span{dim, "  " + before})
 	}
+	if used := usedText(e); used != "" {
+		l = append(l, span{dim, "  " + used})
+	}
 	return l
 }
 

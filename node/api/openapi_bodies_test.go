@@ -350,6 +350,18 @@ type (
 		Days        int64  `json:"days,omitempty"`     // 1 to 90, 30 if not given
 		Timezone    string `json:"timezone,omitempty"` // for example Europe/Berlin; UTC if not given
 	}
+	costsQuery struct {
+		WorkspaceID string `json:"workspaceId"`
+		By          string `json:"by,omitempty"`       // workflow, task, person, node, label, or label:NAME; workflow if not given
+		RunID       string `json:"runId,omitempty"`    // only this run, whatever else selects runs
+		Since       int64  `json:"since,omitempty"`    // runs that were created then or later, ms; 30 days before until if not given
+		Until       int64  `json:"until,omitempty"`    // and earlier than this
+		Workflow    string `json:"workflow,omitempty"` // this and the next two as for /api/runs
+		Status      string `json:"status,omitempty"`
+		Search      string `json:"search,omitempty"`
+		Limit       int    `json:"limit,omitempty"` // of the rows; 100 if not given, and none for the file
+		readQuery
+	}
 	dueTimesQuery struct {
 		WorkspaceID string `json:"workspaceId"`
 		Hours       int64  `json:"hours,omitempty"` // 1 to 744, 24 if not given

@@ -28,6 +28,8 @@ var chapters = []chapter{
 			more: "Options that are left out are those with which the workflow is registered; null turns one off."},
 		{route: "GET /api/runs", query: runsQuery{}, gives: client.RunPage{},
 			more: "All parameters that select runs hold together."},
+		{route: "GET /api/costs", query: costsQuery{}, gives: client.Costs{}},
+		{route: "GET /api/costs.csv", query: costsQuery{}, gives: content("text/csv")},
 		{route: "GET /api/usual", query: usualQuery{}, gives: usualDoc{}},
 		{route: "GET /api/days", query: daysQuery{}, gives: daysDoc{}},
 		{route: "GET /topics/workspaces/{workspace}/runs/{run}", query: readQuery{}, gives: runDoc{}, live: runEvent{}},

@@ -90,6 +90,8 @@ var routes = []route{
 	{"GET", "/api/backup", permAdmins, (*Server).backup, "a backup of the whole mesh, as one file"},
 	{"GET", "/api/runs", permRead, (*Server).listRuns, "the runs of a workspace, the newest first, by state, workflow and time"},
 	{"GET", "/api/days", permRead, (*Server).days, "how many runs of each workflow there were on each of the last days, by state"},
+	{"GET", "/api/costs", permRead, (*Server).costs, "what runs have used, by workflow, task, person, label or node"},
+	{"GET", "/api/costs.csv", permRead, (*Server).costsFile, "the same as a file for spreadsheets"},
 	{"GET", "/api/usual", permRead, (*Server).usual, "how long the tasks of a workflow usually take"},
 	{"GET", "/api/await_run", permRead, (*Server).awaitRun, "wait until a run is over"},
 	{"GET", "/api/read_stream", permRead, (*Server).readStream, "wait for the next items of a stream that a task writes"},

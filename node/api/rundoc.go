@@ -65,6 +65,8 @@ type executionDoc struct {
 	// module by itself: executions with the same one run the same code.
 	Deployment *client.Deployed `json:"deployment,omitempty"`
 	Files      string           `json:"files,omitempty"`
+	// Used is left out until its node has said it.
+	Used *client.Usage `json:"used,omitempty"`
 }
 
 type resultDependency struct {
@@ -213,7 +215,7 @@ func newExecutionDoc(v *state.View, e *state.Execution) *executionDoc {
 		ExecutionID: e.ID().String(), WorkspaceID: e.Workspace, Node: nodeName(v, e.Node), SilentSince: silentSince(v, e), CreatedAt: e.CreatedAt, CreatedBy: newActor(v, e.CreatedBy),
 		ExecuteAfter: timeOrNil(e.ExecuteAfter), AssignedAt: timeOrNil(e.AssignedAt), CompletedAt: timeOrNil(e.CompletedAt),
 		Groups: map[string]*string{}, Assets: assetsOf(v, e.ID()), Dependencies: map[string]any{},
-		Children: []client.Child{}, Inputs: inputsOf(v, e.ID()), Result: newResultDoc(v, e.Result), Metrics: map[string]any{},
+		Children: []client.Child{}, Inputs: inputsOf(v, e.ID()), Result: newResultDoc(v, e.Result), Metrics: map[string]any{}, Used: usageOf(e),
 	}
 	if by, version := v.DeployedAs(e.Workspace, e.Code); version != nil {
 		doc.Deployment = &client.Deployed{Name: by.Name, Version: version.Number, By: version.By, At: version.At}
@@ -272,15 +274,7 @@ func nodeName(v *state.View, id string) *string {
 	if id == "" {
 		return nil
 	}
-	if m := v.Member(id); m != nil && m.Name != "" {
-		return &m.Name
-	}
-	for s := range v.SessionsByNode(id) { // a worker is no member
-		if s.NodeName != "" {
-			return &s.NodeName
-		}
-	}
-	return &id
+	return new(v.NodeName(id))
 }
 
 func timeOrNil(ms int64) *int64 {

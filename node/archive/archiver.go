@@ -247,7 +247,7 @@ func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packe
 
 // summarise returns what lists show of a finished run: the final result of its root in its own workspace.
 func summarise(v *state.View, run *state.Run) Summary {
-	s := Summary{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Steps: run.Steps}
+	s := Summary{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Steps: run.Steps, Costs: CostsOf(v, run.ID), Person: PersonOf(v, run)}
 	for e := range v.Attempts(state.StepID{Run: run.ID, Number: 1}) {
 		if last := scheduler.Last(v, e.ID()); e.Workspace == run.Workspace && last != nil && last.Result != nil {
 			s.CompletedAt, s.Outcome, s.Brief = last.CompletedAt, last.Result.Type.String(), BriefOf(v, run.ID, e, last)

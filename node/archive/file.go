@@ -48,6 +48,8 @@ type Summary struct {
 	Outcome     string `json:"outcome"`
 	Steps       int    `json:"steps"`
 	Brief              // files of older versions have none
+	Costs       []Cost `json:"costs,omitempty"`  // likewise
+	Person      string `json:"person,omitempty"` // see PersonOf
 	// Digest of the rows (state.RowsDigest).
 	Digest uint64 `json:"digest"`
 	// Block and BlockSize say where its block is in the file; At and Size where it is in the block's content.

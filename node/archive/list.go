@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// maxLists is the number of files whose lists of runs stay in memory. It is enough for 100,000 runs and more: about 20 MB.
+// maxLists is the number of files whose lists of runs stay in memory. It is enough for 100,000 runs and more: about 40 MB.
 const maxLists = 128
 
 // Query asks for archived runs of a workspace.
@@ -41,6 +41,8 @@ type Run struct {
 	Outcome string
 	Steps   int
 	Brief
+	Costs  []Cost
+	Person string
 }
 
 // List returns archived runs, the newest first.
@@ -166,8 +168,12 @@ func (p *Reader) list(ctx context.Context, key string) ([]Run, error) {
 	for _, s := range reader.Runs() {
 		b := s.Brief
 		b.Arguments, b.Error, b.By, b.Schedule = once(b.Arguments), once(b.Error), once(b.By), once(b.Schedule)
+		for i := range s.Costs {
+			c := &s.Costs[i]
+			c.Task, c.Node = once(c.Task), once(c.Node)
+		}
 		runs = append(runs, Run{Run: s.Run, Module: once(s.Module), Target: once(s.Target), CreatedAt: s.CreatedAt, CompletedAt: s.CompletedAt,
-			Outcome: once(s.Outcome), Steps: s.Steps, Brief: b})
+			Outcome: once(s.Outcome), Steps: s.Steps, Brief: b, Costs: s.Costs, Person: once(s.Person)})
 	}
 	p.lists.Add(key, runs)
 	return runs, nil

@@ -65,12 +65,13 @@ type Executions struct {
 	ended     *prometheus.CounterVec
 	waited    prometheus.Histogram
 	took      *prometheus.HistogramVec
+	used      usage
 }
 
 // NewExecutions follows a store to which nothing has been applied yet.
 func NewExecutions(store *state.Store) *Executions {
 	x := &Executions{
-		store: store, since: time.Now().UnixMilli(), ready: map[state.ExecutionID]int64{},
+		store: store, since: time.Now().UnixMilli(), ready: map[state.ExecutionID]int64{}, used: newUsage(),
 		created: prometheus.NewCounter(prometheus.CounterOpts{Name: "coflux_runs_created_total", Help: "Runs of the whole mesh that were created since this node started."}),
 		runsEnded: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "coflux_runs_ended_total",
 			Help: "Runs of the whole mesh that ended since this node started, by outcome."}, []string{"outcome"}),
@@ -140,6 +141,7 @@ func (x *Executions) observe(v *state.View, c state.ExecutionChange) {
 	if e == nil {
 		return
 	}
+	x.used.observe(c)
 	if c.Before == nil && e.Step == 1 && e.Attempt == 1 && e.CreatedAt == now {
 		x.created.Inc()
 	}
@@ -247,7 +249,7 @@ func (x *Executions) Collect(ch chan<- prometheus.Metric) {
 	for at, n := range sessions {
 		gauge(sessionsDesc, float64(n), at)
 	}
-	for _, c := range []prometheus.Collector{x.created, x.runsEnded, x.ended, x.waited, x.took} {
+	for _, c := range []prometheus.Collector{x.created, x.runsEnded, x.ended, x.waited, x.took, x.used.cpu, x.used.read, x.used.written, x.used.starved, x.used.memory} {
 		c.Collect(ch)
 	}
 }

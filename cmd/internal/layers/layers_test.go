@@ -65,7 +65,7 @@ var may = map[string][]string{
 	// For tests.
 	"node/planted": nil,
 	// Answers HTTP requests; bundle, environment: what a client can mend.
-	"node/api": {"node/archive", "node/audit", "node/brief", "node/notify", "node/openid", "node/api/client", "scheduler", "scheduler/cron", "consensus/state", "consensus/trust", "node/asset", "node/blob", "node/bundle", "node/environment", "node/journal", "node/schema", "node/similar", "node/visible"},
+	"node/api": {"node/archive", "node/costs", "node/audit", "node/brief", "node/notify", "node/openid", "node/api/client", "scheduler", "scheduler/cron", "consensus/state", "consensus/trust", "node/asset", "node/blob", "node/bundle", "node/environment", "node/journal", "node/schema", "node/similar", "node/visible"},
 	// Speaks HTTP with a node, and defines the documents.
 	"node/api/client": {"consensus/trust"},
 	// The web page.
@@ -95,6 +95,8 @@ var may = map[string][]string{
 	"node/blob": {"node/clock"},
 	// Finished runs on disk.
 	"node/archive": {"consensus/state", "scheduler", "node/brief", "node/clock"},
+	// Sums of what runs have used.
+	"node/costs": {"node/archive", "node/api/client"},
 	// Values and calls on one line.
 	"node/brief": {"consensus/state"},
 	// Log lines on the disk of one node.

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"time"
@@ -256,8 +257,26 @@ func (m *mesh) finish(p *play, failed *state.Error, value string) error {
 	if failed != nil {
 		result = state.Result{Type: state.ResultError, Error: failed}
 	}
-	_, err := m.decide(&scheduler.ReportResult{Session: p.on.session, Execution: p.id.String(), Result: result})
+	_, err := m.decide(&scheduler.ReportResult{Session: p.on.session, Execution: p.id.String(), Result: result, Used: m.used(p)})
 	return err
+}
+
+// used makes up what an execution has used. Each task has a size of its own, and every fourth one grows from day to day.
+func (m *mesh) used(p *play) *state.Usage {
+	if p.call == nil {
+		return &state.Usage{CPU: 9000, Memory: 3 << 20, Read: 900, Written: 700}
+	}
+	e := m.store.View().Execution(p.id)
+	kind, luck := int64(crc32.ChecksumIEEE([]byte(e.Target))), int64(crc32.ChecksumIEEE([]byte(e.ID().String())))
+	memory := (20 + luck%4) << (17 + kind%7)
+	if kind%4 == 0 {
+		memory += memory * (20 - time.Since(time.UnixMilli(e.AssignedAt)).Milliseconds()/86_400_000) / 10
+	}
+	u := &state.Usage{CPU: (m.store.View().Time() - e.AssignedAt) * (100 + kind%800), Memory: memory, Read: memory * (kind % 5), Written: memory / (1 + kind%9)}
+	if memory >= state.NotableMemory {
+		u.Of = 16 << 30
+	}
+	return u
 }
 
 // raised is an exception as Python reports it.

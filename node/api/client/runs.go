@@ -69,6 +69,7 @@ type Execution struct {
 	Metrics      map[string]MetricDefinition `json:"metrics"`
 	// Reason says why no node could take it, or the execution that it waits for, however many slots were free.
 	Reason string `json:"reason"`
+	Used   *Usage `json:"used"` // nil until its node has said it
 }
 
 // Dependency is something that an execution waits for, or has waited for. Status is that of an input: nil while it is open.
@@ -326,6 +327,14 @@ type RunQuery struct {
 
 // Runs lists the runs of a workspace.
 func (c *Client) Runs(ctx context.Context, workspace string, query RunQuery) (Document[RunPage], error) {
+	page, err := read[RunPage](ctx, c, "/api/runs", query.values(workspace))
+	if err == nil && query.Search != "" && !page.Value.Searched { // it lists all runs, and they may be about to be cancelled
+		err = errors.New("the node runs an older version, which cannot search for words: upgrade it, or ask another one")
+	}
+	return page, err
+}
+
+func (query RunQuery) values(workspace string) url.Values {
 	q := url.Values{"workspaceId": {workspace}}
 	for name, text := range map[string]string{"status": strings.Join(query.Statuses, ","), "workflow": query.Workflow, "search": query.Search, "before": query.Before} {
 		if text != "" {
@@ -337,11 +346,7 @@ func (c *Client) Runs(ctx context.Context, workspace string, query RunQuery) (Do
 			q.Set(name, strconv.FormatInt(n, 10))
 		}
 	}
-	page, err := read[RunPage](ctx, c, "/api/runs", q)
-	if err == nil && query.Search != "" && !page.Value.Searched { // it lists all runs, and they may be about to be cancelled
-		err = errors.New("the node runs an older version, which cannot search for words: upgrade it, or ask another one")
-	}
-	return page, err
+	return q
 }
 
 // Awaited is the answer to one long poll.

@@ -4,6 +4,7 @@ import { locked } from "./connection.js";
 import { Frame } from "./frame.js";
 import { Login } from "./login.js";
 import { Compare } from "./pages/compare.js";
+import { Costs } from "./pages/costs.js";
 import { Days } from "./pages/days.js";
 import { LogPage } from "./pages/log.js";
 import { Nodes } from "./pages/nodes.js";
@@ -26,6 +27,7 @@ const pages = [
   { name: "schedules", title: "Schedules", page: Schedules },
   { name: "questions", title: "Questions", page: Questions },
   { name: "nodes", title: "Nodes", page: Nodes },
+  { name: "costs", title: "Costs", page: Costs },
   { name: "run", under: "runs", page: Run },
   { name: "compare", under: "runs", page: Compare },
   { name: "days", under: "workflows", about: "The last 30 days", page: Days },

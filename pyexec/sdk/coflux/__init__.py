@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from coflux._checkpoints import flush as flush
     from coflux._client import Client as Client
     from coflux._labels import label as label
+    from coflux._costs import Cost as Cost
     from coflux._runs import Run as Run
     from coflux._metrics import Metric as Metric
     from coflux._metrics import MetricGroup as MetricGroup
@@ -60,6 +61,7 @@ else:
         "Checkpoint": "_checkpoints",
         "flush": "_checkpoints",
         "Client": "_client",
+        "Cost": "_costs",
         "Run": "_runs",
         "label": "_labels",
         "Metric": "_metrics",
@@ -106,6 +108,7 @@ __all__ = [
     "Defer",
     "Retries",
     "Client",
+    "Cost",
     "Run",
     "Asset",
     "AssetEntry",

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import copy
+import datetime
 import os
 import time
 import warnings
 from collections.abc import Sequence
 from typing import Any, overload
 
-from coflux import _carry, _trust
+from coflux import _carry, _costs, _trust
 from coflux._generic import P, T
 from coflux._labels import texts
 from coflux._mesh import Call, Mesh, Refusal, parse
@@ -165,6 +166,15 @@ class Client:
         run_id: its id.
         """
         return Run(self, run_id)
+
+    def costs(self, by: str = "workflow", *, since: datetime.timedelta | datetime.date | None = None, workflow: str | None = None) -> list[_costs.Cost]:
+        """What runs have used, those rows first that have the most processor time.
+
+        by: what a row is about: "workflow", "task", "person", "node", "label", or "label:NAME" for one label.
+        since: only runs that were started so long ago at most, or from then on. By default, those of 30 days.
+        workflow: only runs of this one, by its name or as "module/name".
+        """
+        return _costs.ask(self, by, since=None if since is None else _costs.milliseconds(since), workflow=workflow)
 
     def _ask(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
         """As Mesh.ask; what a node refuses raises the exception that plain Python would raise."""

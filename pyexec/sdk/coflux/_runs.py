@@ -13,7 +13,7 @@ import weakref
 from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from coflux import _carry, _codec, _errors, _local
+from coflux import _carry, _codec, _costs, _errors, _local
 from coflux._mesh import Call, Ended
 
 if TYPE_CHECKING:
@@ -141,6 +141,13 @@ class Run(concurrent.futures.Future[T]):
             if not page["cursor"]:
                 return lines
             query["after"] = page["cursor"]
+
+    def costs(self, by: str = "task") -> list[_costs.Cost]:
+        """What the finished attempts of the run have used. Those of workflows that it called are not among them.
+
+        by: what a row is about: "task" or "node".
+        """
+        return _costs.ask(self._client, by, runId=self.id)
 
     def __reduce__(self) -> tuple[object, ...]:
         raise TypeError(f"{self!r} belongs to this process. Pass on its id, or its result()")

@@ -29,7 +29,7 @@ SECTIONS = {
     "Logs and metrics": [
         "log_debug", "log_info", "log_warning", "log_error", "progress", "label", "Metric", "MetricGroup", "MetricScale",
     ],
-    "From other programs": ["Client", "Run"],
+    "From other programs": ["Client", "Run", "Cost"],
 }  # fmt: skip
 INNER = {"Target": "_target", "Handle": "_handles"}  # which the package does not export
 MADE = ("Target", "Handle", "Run", "Execution", "Input", "Asset", "AssetEntry", "AssetMetadata", "ModelSchema", "Stream", "StreamIterator")  # by the package alone

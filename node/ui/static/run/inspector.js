@@ -9,6 +9,7 @@ import { clock, count, duration } from "../text.js";
 import { html, useState } from "../view.js";
 import { outcome, useDetails } from "./details.js";
 import { times } from "./model.js";
+import { usedText } from "./used.js";
 import { Assets, Failure, Images, StreamLink, Value } from "./value.js";
 
 const LISTED = 20; // streams
@@ -32,18 +33,19 @@ export function Inspector({ workspace, run, path, model, item }) {
     <p class="quiet">${kind}${step.module} · step ${step.number}</p>
     <h3>Attempts</h3>
     ${usual && html`<p class="quiet">usually ${duration(usual.medianMs)}, in the latest good runs</p>`}
-    ${step.attempts.slice(-20).map((a) => html`<${Attempt} key=${a.number} attempt=${a} />`)}
+    ${step.attempts.slice(-20).map((a) => html`<${Attempt} key=${a.number} attempt=${a} used=${(going ?? doc)?.executions[a.number]?.used} />`)}
     ${problem && html`<p class="problem">${problem}</p>`}
     ${(going ?? doc) && html`<${Details} doc=${going ?? doc} />`}
     ${step.over && html`<${Again} workspace=${workspace} run=${run} step=${step} />`}
   </section>`;
 }
 
-function Attempt({ attempt: a }) {
+function Attempt({ attempt: a, used }) {
   const took = a.assignedAt ? duration((a.completedAt ?? now.value) - a.assignedAt) : `since ${clock(a.createdAt)}`;
   return html`<p class="attempt"><i class=${`state ${a.status}`} title=${a.status}></i><b>#${a.number}</b> <span>${took}${a.node && ` on ${a.node}`}${a.by && `, run again by ${a.by}`}</span>
     <span class=${a.status === "failed" ? "bad" : ""}>${a.error ? a.error.type.split(".").pop().replace(/^internal$/, "failed") : a.status === "completed" ? "" : a.reason ?? a.status}</span>
-    ${a.silentSince && html`<span class="wait">out of contact since ${clock(a.silentSince)}</span>`}</p>`;
+    ${a.silentSince && html`<span class="wait">out of contact since ${clock(a.silentSince)}</span>`}</p>
+    ${used && html`<p class="used-by quiet">${usedText(used)}</p>`}`;
 }
 
 function Details({ doc }) {

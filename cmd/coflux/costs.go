@@ -1,0 +1,148 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const costsHelp = `Adds up the finished attempts of the runs of the last 30 days, of those that flags select, or of one run.
+
+  coflux costs --since 7d --by person
+  coflux costs --workflow report --by task
+  coflux costs --by label:customer --csv > costs.csv
+
+A run: the median of a run. Memory: the median and the highest of the most that one attempt of a run had; ≥ means at least. A percentage says how
+the later half of the runs differs from the earlier half, if that is 10 % or more.`
+
+// costsOptions add up what runs have used.
+type costsOptions struct {
+	runSelection
+	by    string
+	csv   bool
+	limit int
+}
+
+func (o *costsOptions) AddFlags(f *pflag.FlagSet) {
+	o.runSelection.AddFlags(f)
+	f.StringVar(&o.by, "by", "", "have a row for each `KIND`: workflow, task, person, node, label, or label:NAME (default workflow, and task for one run)")
+	f.BoolVar(&o.csv, "csv", false, "write a file for spreadsheets")
+	f.IntVar(&o.limit, "limit", 0, "show at most `N` rows (default 100, and all with --csv)")
+}
+
+func (o *costsOptions) run(ctx context.Context, a *app, args []string) error {
+	query, err := o.query(a.now())
+	switch {
+	case err != nil:
+		return err
+	case o.limit < 0:
+		return fmt.Errorf("the limit %d is not a positive number: check --limit", o.limit)
+	case o.csv && a.json():
+		return errors.New("--csv and -o json exclude each other: give one of them")
+	case len(args) > 0 && o.given():
+		return errors.New("give a run, or flags that select runs, but not both")
+	}
+	if query.Limit = o.limit; o.csv {
+		query.Limit = cmp.Or(o.limit, math.MaxInt32)
+	}
+	c, workspace, err := a.workspace(ctx)
+	if err != nil {
+		return err
+	}
+	by, run := cmp.Or(o.by, "workflow"), ""
+	if len(args) > 0 {
+		by, run = cmp.Or(o.by, "task"), args[0]
+	}
+	doc, err := c.Costs(ctx, workspace, by, run, query)
+	switch {
+	case err != nil:
+		return fmt.Errorf("failed to add up the costs: %w", err)
+	case a.json():
+		return a.printJSON(doc.Raw)
+	case o.csv:
+		err = doc.Value.WriteCSV(a.stdout)
+	case len(doc.Value.Rows) == 0:
+		_, err = fmt.Fprintln(a.stdout, "No finished attempts found.")
+	default:
+		err = a.table(costRows(doc.Value))
+	}
+	if doc.Value.More > 0 {
+		a.say("%s not shown: --limit shows more.", count(doc.Value.More, "row"))
+	}
+	return err
+}
+
+// costRows are the lines of the table, with its head and the total.
+func costRows(doc client.Costs) [][]string {
+	kind, _, _ := strings.Cut(doc.By, ":")
+	rows := [][]string{{strings.ToUpper(kind[:1]) + kind[1:], "Runs", "Processor", "Share", "A run", "Memory", "Highest", "Read", "Written"}}
+	if doc.Total.OutOfMemory > 0 {
+		rows[0] = append(rows[0], "Out of memory")
+	}
+	add := func(name string, c client.Cost) {
+		row := []string{name, strconv.Itoa(c.Runs), cpuText(c.CPUMs), fmt.Sprintf("%d%%", 100*c.CPUMs/max(1, doc.Total.CPUMs)), cpuText(c.CPUMsMedian) + trendText(c.CPUTrend), "-", "-",
+			sizeText(float64(c.ReadBytes)), sizeText(float64(c.WrittenBytes))}
+		if c.MemoryHighest > 0 {
+			row[5], row[6] = sizeText(float64(c.MemoryMedian))+trendText(c.MemoryTrend), sizeText(float64(c.MemoryHighest))
+			if !c.Exact {
+				row[6] = "≥" + row[6]
+			}
+		}
+		rows = append(rows, append(row, strconv.Itoa(c.OutOfMemory))[:len(rows[0])])
+	}
+	for _, c := range doc.Rows {
+		add(cmp.Or(c.Name, "(none)"), c)
+	}
+	if len(doc.Rows)+doc.More > 1 {
+		add("(all)", doc.Total)
+	}
+	return rows
+}
+
+func cpuText(ms int64) string { return shortDuration(time.Duration(ms) * time.Millisecond) }
+
+// trendText leaves out what is within the usual noise.
+func trendText(percent *int) string {
+	if percent == nil || max(*percent, -*percent) < 10 {
+		return ""
+	}
+	return fmt.Sprintf(" %+d%%", *percent)
+}
+
+// usedText says what some attempts have used, if that is much: the highest memory of one, and the processor time of all.
+func usedText(attempts ...*client.Execution) string {
+	var highest client.Usage
+	cpu := 0.0
+	for _, e := range attempts {
+		if e == nil || e.Used == nil {
+			continue
+		}
+		if cpu += e.Used.CPUMs; e.Used.Memory > highest.Memory {
+			highest = *e.Used
+		}
+	}
+	var parts []string
+	if highest.MemoryOf > 0 {
+		text := sizeText(float64(highest.Memory)) + " of " + sizeText(float64(highest.MemoryOf))
+		if !highest.Exact {
+			text = "at least " + text
+		}
+		if len(attempts) > 1 {
+			text += " in the largest"
+		}
+		parts = append(parts, text)
+	}
+	if cpu >= 1000 || len(parts) > 0 {
+		return "used " + strings.Join(append(parts, cpuText(int64(cpu))+" of processor"), ", ")
+	}
+	return ""
+}

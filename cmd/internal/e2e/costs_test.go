@@ -1,0 +1,129 @@
+package e2e
+
+import (
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const costly = `
+import time
+from pathlib import Path
+
+from coflux import task, workflow
+
+
+@task()
+def load(folder, name):
+    """Tells how many were there at once."""
+    kept = b"x" * (200 << 20)
+    mine = Path(folder, name)
+    mine.touch()
+    while Path(folder, "..", "hold").exists():
+        time.sleep(0.01)
+    found = len(list(Path(folder).iterdir()))
+    mine.unlink()
+    return kept and found
+
+
+@workflow()
+def loads(folder, names):
+    return max(load.map([folder] * len(names), names))
+
+
+@workflow()
+def outer(folder):
+    return loads(folder, "ab")
+`
+
+const asksForCosts = `
+import datetime, sys
+import coflux
+
+client = coflux.Client(sys.argv[1])
+print([(c.name, c.attempts) for c in client.run(sys.argv[2]).costs() if c.memory_highest > 190 << 20], client.costs("node", since=datetime.timedelta(days=1))[0].runs)
+`
+
+// TestCosts: what tasks use is measured, shown everywhere, kept in the archive, and holds back what would not fit.
+func TestCosts(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	chromium(t)
+	m := newMesh(t)
+	m.write("costly.py", costly)
+	n := m.add("--repo", "costly", "--resource", "memory=500M", "--concurrency", "8")
+	m.ready()
+	top := t.TempDir()
+	folder, hold := filepath.Join(top, "there"), filepath.Join(top, "hold")
+	if err := os.Mkdir(folder, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	n.said("", "schedules", "create", "nightly", "costly/outer", folder, "--cron", "0 3 * * *")
+	n.said("", "schedules", "run", "nightly")
+	awaits := func(text string, args ...string) {
+		await(t, patience, func() string {
+			if out := n.said("", args...); !strings.Contains(out, text) {
+				return out
+			}
+			return ""
+		})
+	}
+	awaits("costly/outer", "runs", "list", "--status", "completed")
+
+	if err := os.WriteFile(hold, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	run := submitted(n, "costly/loads", folder, `["a", "b", "c", "d", "e"]`)
+	awaits("of memory before. Others are expected to use", "why", run)
+	if err := os.Remove(hold); err != nil {
+		t.Fatal(err)
+	}
+	if got := m.value(n, run); got != "1" && got != "2" {
+		t.Errorf("%s were there at once, on a node that fits two", got)
+	}
+	n.said(`× 5 .*used (at least )?2\d\d\.\dMiB of 500\.0MiB in the largest, \S+ of processor`, "runs", "inspect", run)
+
+	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
+	page.shows("× 5")
+	page.eval(`document.querySelectorAll(".step")[1].click()`)
+	page.shows("MiB of 500.0 MiB")
+	page.eval(`location.hash = "#/costs"`)
+	page.shows("costly/outer")
+	page.eval(`document.querySelector(".costs tbody a").click()`)
+	page.shows("Costs of costly/loads")
+	page.is("costly/load", `document.querySelector(".costs tbody th")?.textContent`)
+
+	for path, want := range map[string]string{"/metrics": `coflux_task_memory_bytes_bucket{task="costly/load",le="1.34217728e+08"} 0`, "/api/costs.csv?by=task&workspaceId=" + m.workspace: "\ncostly/load,"} {
+		reply, err := http.Get("http://" + n.host() + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, _ := io.ReadAll(reply.Body)
+		if reply.Body.Close(); !strings.Contains(string(text), want) {
+			t.Errorf("%s has no %q", path, want)
+		}
+	}
+
+	n.said("", "history", "set", "--mesh", "--archive-after", "1s")
+	await(t, patience, func() string {
+		if w := document[client.History](n, "history").Workspaces[m.workspace]; w == nil || w.Runs < 3 {
+			return "the runs are not archived"
+		}
+		return ""
+	})
+	rows := document[client.Costs](n, "costs", "--by", "person").Rows
+	if len(rows) != 2 || rows[0].Attempts+rows[1].Attempts != 10 || rows[0].Name+rows[1].Name != "schedule nightly" || rows[0].Runs+rows[1].Runs != 3 {
+		t.Errorf("by person, from the archive: %+v", rows)
+	}
+	program := exec.Command("python3", "-c", asksForCosts, n.host(), run)
+	program.Env = append(os.Environ(), "PYTHONPATH=../../../pyexec/sdk", "PYTHONDONTWRITEBYTECODE=1")
+	if out, err := program.CombinedOutput(); err != nil || !strings.HasPrefix(string(out), "[('costly/load', 5)] ") {
+		t.Errorf("Python: %s %v", out, err)
+	}
+}

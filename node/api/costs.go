@@ -1,0 +1,108 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"net/http"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/archive"
+	"github.com/coflux-mesh/coflux/node/costs"
+)
+
+// costsSpan is how far back costs go unless the client says it.
+const costsSpan = 30 * 24 * time.Hour
+
+// costs answers with what runs have used.
+func (s *Server) costs(w http.ResponseWriter, r *http.Request) error {
+	doc, err := s.addUp(w, r, 100)
+	if err == nil {
+		writeJSON(w, http.StatusOK, doc)
+	}
+	return err
+}
+
+// costsFile answers with the same for a spreadsheet.
+func (s *Server) costsFile(w http.ResponseWriter, r *http.Request) error {
+	doc, err := s.addUp(w, r, math.MaxInt32)
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	w.Header().Set("Content-Disposition", `attachment; filename="costs.csv"`)
+	_ = doc.WriteCSV(w) // the client has gone
+	return nil
+}
+
+// addUp adds up the runs that a request selects, in so many rows unless it gives a limit.
+func (s *Server) addUp(w http.ResponseWriter, r *http.Request, rows int64) (doc client.Costs, err error) {
+	filter, err := parseRunFilter(r)
+	if err != nil {
+		return doc, err
+	}
+	if rows, err = number(r, "limit", rows, 1, math.MaxInt32); err != nil {
+		return doc, err
+	}
+	sum, err := costs.NewSum(cmp.Or(r.URL.Query().Get("by"), "workflow"))
+	if err != nil {
+		return doc, invalid("by", "invalid", err.Error())
+	}
+	id := r.URL.Query().Get("runId")
+	reading, err := s.readRuns(w, r, filter.workspace, id)
+	if err != nil {
+		return doc, err
+	}
+	until := cmp.Or(filter.before, max(time.Now().UnixMilli(), reading.View.Time()))
+	if id == "" {
+		filter.since = cmp.Or(filter.since, until-costsSpan.Milliseconds())
+		err = s.addRuns(r.Context(), reading.View, filter, sum)
+		return sum.Document(filter.since, until, int(rows)), err
+	}
+	v, err := s.Archive.WithRun(r.Context(), reading.View, id)
+	if err != nil {
+		return doc, err
+	}
+	run, ok := seeRun(v, filter.workspace, id)
+	if !ok {
+		return doc, noRun(v, filter.workspace, id)
+	}
+	sum.Add(withCosts(v, run.Run))
+	return sum.Document(run.CreatedAt, until, int(rows)), nil
+}
+
+func (s *Server) addRuns(ctx context.Context, v *state.View, filter runFilter, sum *costs.Sum) error {
+	waiting := newWaiting(v, filter.workspace)
+	for run := range filter.live(v) {
+		if status, _, _ := waiting.status(v, run); filter.wants(status) && (len(filter.search) == 0 || archive.Found(archive.Words(v, v, run.ID), filter.search)) {
+			sum.Add(withCosts(v, run))
+		}
+	}
+	q, some := filter.query(0)
+	if !some {
+		return nil
+	}
+	for run, err := range s.Archive.Each(ctx, v, q) {
+		if err != nil {
+			return err
+		}
+		sum.Add(run)
+	}
+	return nil
+}
+
+// withCosts describes a run in the tables as the archive would, as far as costs need it.
+func withCosts(v *state.View, run *state.Run) *archive.Run {
+	return &archive.Run{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Costs: archive.CostsOf(v, run.ID),
+		Person: archive.PersonOf(v, run), Brief: archive.Brief{Labels: run.Labels}}
+}
+
+func usageOf(e *state.Execution) *client.Usage {
+	u := e.Used
+	if u == nil {
+		return nil
+	}
+	return &client.Usage{CPUMs: float64(u.CPU) / 1000, ReadBytes: u.Read, WrittenBytes: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryOf: u.Of, OutOfMemory: u.Starved}
+}
