@@ -15,7 +15,7 @@ func TestMain(m *testing.M) {
 func TestEndReportedBeforeTheStartDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	ends := 0
-	p := &Process{started: make(chan error, 1), ended: func(ExitStatus) { ends++ }}
+	p := &Process{started: make(chan error, 1), over: make(chan struct{}), ended: func(ExitStatus) { ends++ }}
 	c := &Client{procs: map[uint64]*Process{7: p}}
 	c.hear(message{Op: "exited", ID: 7, Status: &ExitStatus{}})
 	c.hear(message{Op: "started", ID: 7, Pid: 1})

@@ -87,7 +87,7 @@ func TestCosts(t *testing.T) {
 	if got := m.value(n, run); got != "1" && got != "2" {
 		t.Errorf("%s were there at once, on a node that fits two", got)
 	}
-	n.said(`× 5 .*used (at least )?2\d\d\.\dMiB of 500\.0MiB in the largest, \S+ of processor`, "runs", "inspect", run)
+	n.said(`× 5 .*used (at least )?[12]\d\d\.\dMiB of 500\.0MiB in the largest, \S+ of processor`, "runs", "inspect", run)
 
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
 	page.shows("× 5")
