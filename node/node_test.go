@@ -75,6 +75,8 @@ func submit(t *testing.T, n *Node, module, target string, args ...string) *state
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
+	// On a busy machine, the agent has not made the workspace yet. Otherwise this is refused.
+	_, _ = n.router.Decide(ctx, &scheduler.CreateWorkspace{RequestID: ulid.Make().String(), Project: "default", Name: "default"})
 	view, err := n.router.Linear(ctx)
 	if err != nil {
 		t.Fatal(err)
