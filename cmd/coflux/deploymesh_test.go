@@ -47,7 +47,7 @@ func TestDeployToRealNodes(t *testing.T) {
 	see("7\n", "run", write("double.py", workflow+"half(n: int): return n // 2\n"), "--result", "14")
 	see("8\n", "run", filepath.Join(dir, "double.py"), "half", "--result", "16")
 	see("2\n", "run", write("two.py", workflow+"one(): return 1\n@workflow\ndef two(): return 2\n"), "two", "--result")
-	see(`"echo"`, "run", write("word.py", workflow+"echo(word): return word\n"), "echo", "--result")
+	see(`"echo"`, "run", write("word.py", workflow+"echo(word=None): return word\n"), "echo", "--result")
 	a, _, refusal := plainApp()
 	if code := a.main(t.Context(), []string{"--host", host, "run", write("third.py", workflow+"third(n: int): return n // 3\n"), "1", "2"}); code == 0 || !strings.Contains(refusal.String(), "third takes one argument, and 2 were given") {
 		t.Errorf("status %d: %s", code, refusal.String())

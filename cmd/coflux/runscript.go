@@ -56,7 +56,7 @@ func (o *runScriptOptions) run(ctx context.Context, a *app, args []string) error
 	if err != nil {
 		return p.missing(err)
 	}
-	workflow, arguments, err := o.choose(ctx, c, workspace, p.name, args[1:])
+	workflow, arguments, err := o.choose(ctx, a, c, workspace, p.name, args[1:])
 	if err == nil {
 		err = o.submit.run(ctx, a, append([]string{p.name + "/" + workflow}, arguments...))
 	}
@@ -130,8 +130,8 @@ func (p *project) displaces(d client.Deployment) error {
 	return nil
 }
 
-// choose finds the workflow that is meant. The first argument may name it, unless the only workflow needs that word as an argument.
-func (o *runScriptOptions) choose(ctx context.Context, c *client.Client, workspace, module string, args []string) (workflow string, arguments []string, err error) {
+// choose finds the workflow that is meant. The first argument may name it, unless the only workflow can take that word as an argument.
+func (o *runScriptOptions) choose(ctx context.Context, a *app, c *client.Client, workspace, module string, args []string) (workflow string, arguments []string, err error) {
 	if o.workflow != "" {
 		return o.workflow, args, nil
 	}
@@ -141,10 +141,11 @@ func (o *runScriptOptions) choose(ctx context.Context, c *client.Client, workspa
 	}
 	all := slices.Sorted(maps.Keys(doc.Value[module]))
 	if len(args) > 0 && slices.Contains(all, args[0]) {
-		needed := slices.DeleteFunc(doc.Value[module][args[0]].Parameters, func(p client.Parameter) bool { return p.Default != nil || p.Optional })
-		if len(all) > 1 || len(args)-1+len(o.submit.named) >= len(needed) {
+		takes := doc.Value[module][args[0]].Parameters
+		if len(all) > 1 || len(args)+len(o.submit.named) > len(takes) {
 			return args[0], args[1:], nil
 		}
+		a.say("%q is the first argument of the workflow. If it was to name the workflow, leave it out: the file has only this one.", args[0])
 	}
 	switch len(all) {
 	case 0:
