@@ -89,7 +89,7 @@ func costRows(doc client.Costs) [][]string {
 		rows[0] = append(rows[0], "Out of memory")
 	}
 	add := func(name string, c client.Cost) {
-		row := []string{name, strconv.Itoa(c.Runs), cpuText(c.CPUMs), fmt.Sprintf("%d%%", 100*c.CPUMs/max(1, doc.Total.CPUMs)), cpuText(c.CPUMsMedian) + trendText(c.CPUTrend), "-", "-",
+		row := []string{name, strconv.Itoa(c.Runs), cpuText(c.CPUMs), fmt.Sprintf("%.0f%%", 100*float64(c.CPUMs)/float64(max(1, doc.Total.CPUMs))), cpuText(c.CPUMsMedian) + trendText(c.CPUTrend), "-", "-",
 			sizeText(float64(c.ReadBytes)), sizeText(float64(c.WrittenBytes))}
 		if c.MemoryHighest > 0 {
 			row[5], row[6] = sizeText(float64(c.MemoryMedian))+trendText(c.MemoryTrend), sizeText(float64(c.MemoryHighest))

@@ -60,6 +60,7 @@ func TestPagesOfABusyMesh(t *testing.T) {
 		return doc.Runs[0].RunID
 	}
 	views := map[string][]string{
+		"costs":                               {"close_month", "All"},
 		"runs":                                {"export_table", "waits 1 h", "in 19 h"},
 		"workflows":                           {"close_month"},
 		"schedules":                           {"paused by joe", " 06:30"},

@@ -1,7 +1,7 @@
 // Command sample makes the data directory of a mesh that has been busy for 18 days, to look at the page and at the command line with it:
 //
 //	go run ./cmd/internal/sample /tmp/sample
-//	go run ./cmd/coflux-node --name rome --data-dir /tmp/sample/data --path /tmp/sample/code --http-port 7801 --gossip-port 7802 --peer-port 7803
+//	go run ./cmd/coflux-node --name rome --data-dir /tmp/sample/data --path /tmp/sample/code --repo sales --http-port 7801 --gossip-port 7802 --peer-port 7803
 //
 // It has 31 workflows in 8 modules, and some 2,700 runs in all states, with people, schedules, questions, logs, metrics and files. Two runs have 5,000 steps,
 // one has printed 200,000 lines, and the node lisbon is silent. The rows are those of a real node, because scheduler.Step decides them all.

@@ -25,7 +25,7 @@ export function Costs({ workspace, query }) {
     ${problem && html`<p class="problem">${problem}</p>`}
     ${doc?.rows.length === 0 && html`<p class="quiet">No attempt has finished in this time.</p>`}
     ${doc?.rows.length > 0 && html`<div class="wide" tabindex="0" role="region" aria-label="Costs"><table>
-      <thead><tr>${[by.split(":")[0], "runs", "processor", "a run", "over time", "memory", "highest", "over time", "read", "written"].map((head, i) => html`<th key=${i}>${head}</th>`)}</tr></thead>
+      <thead><tr>${[by.split(":")[0], "runs", "processor", "share", "a run", "over time", "memory", "highest", "over time", "read", "written"].map((head, i) => html`<th key=${i}>${head}</th>`)}</tr></thead>
       <tbody>${doc.rows.map((row) => html`<${Row} key=${row.name} row=${row} total=${doc.total}
         name=${doc.by === "workflow" ? html`<a href=${href("costs", [], { days: query.days, by: "task", workflow: row.name })}>${row.name}</a>` : row.name || "(none)"} />`)}</tbody>
       ${doc.rows.length > 1 && html`<tfoot><${Row} row=${doc.total} name="All" /></tfoot>`}</table></div>
@@ -38,7 +38,7 @@ function Row({ row: r, name, total }) {
   const share = total && Math.round((100 * r.cpuMs) / Math.max(1, total.cpuMs));
   return html`<tr><th scope="row">${name}${r.outOfMemory > 0 && html` <span class="bad">${r.outOfMemory} out of memory</span>`}</th>
     <td>${r.runs.toLocaleString("en")}</td>
-    <td>${duration(r.cpuMs)}${total && html` <span class="quiet">${share} %</span>`}</td>
+    <td>${duration(r.cpuMs)}</td><td>${total && `${share} %`}</td>
     <td>${duration(r.cpuMsMedian)}<${Trend} percent=${r.cpuTrend} /></td>
     <td><${Bars} values=${r.cpuMsOverTime} name="Processor time" text=${duration} /></td>
     <td>${r.memoryMedian > 0 && bytes(r.memoryMedian)}<${Trend} percent=${r.memoryTrend} /></td>
