@@ -92,10 +92,48 @@ func (y *Why) Busy(name string) (n int) {
 	return n
 }
 
+// drainedFor is the drained session that takes an execution because no other can run it, and because it runs one of its callers, however far above. Unlike
+// a stop, a drain has no time limit, and moves no durable workflow.
+func drainedFor(v *state.View, e *state.Execution) *state.Session {
+	for range v.Drains() { // mostly there are none
+		for caller := callerOf(v, e); caller != nil; caller = callerOf(v, caller) {
+			if s := v.Session(caller.Session); s != nil && s.Drained && s.Stays() && (caller.Result == nil || writesStreams(v, caller)) && onlyOne(v, s, e) {
+				return s
+			}
+		}
+		break
+	}
+	return nil
+}
+
 // leaving says why some sessions take no new work, as the end of a sentence about their nodes.
 func leaving(sessions []*state.Session) string {
 	if i := slices.IndexFunc(sessions, (*state.Session).Stays); i >= 0 {
 		return "are drained: 'coflux nodes back " + sessions[i].NodeName + "' ends that"
 	}
 	return "are being stopped"
+}
+
+// awaitedRuns gives a test whether one of some sessions has an execution of a run, or of a run that has called it. It is nil if they have no executions.
+func (p *placer) awaitedRuns(sessions []*candidate) func(run string) bool {
+	known := map[string]bool{}
+	for _, c := range sessions {
+		for e := range p.view.Leased(c.session.ID) {
+			known[e.Run] = true
+		}
+	}
+	if len(known) == 0 {
+		return nil
+	}
+	var awaited func(string) bool
+	awaited = func(id string) bool {
+		is, ok := known[id]
+		if !ok {
+			run := p.view.Run(id)
+			is = run != nil && run.Parent != "" && awaited(state.RunOf(run.Parent))
+			known[id] = is
+		}
+		return is
+	}
+	return awaited
 }

@@ -72,3 +72,18 @@ func TestADrainedNodeFinishesItsRuns(t *testing.T) {
 		}
 	}
 }
+
+// A drain has no time limit, so the node also takes what its runs wait for through others.
+func TestADrainedNodeTakesCallsFromFarBelow(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.tagged("S1", "", "")
+	root := r.ok(submitRun(r.store.View().Session("S1").Workspace, r.now)).ExecutionID
+	r.tagged("S2", "", "")
+	r.ok(&DrainNode{Node: "S1"})
+	below := call("S2", r.ok(call("S1", root, 1)).ExecutionID, 1)
+	below.Requires = tagsOf("node:S1")
+	if got := r.where(r.ok(below).ExecutionID); got != "S1" {
+		t.Error(got)
+	}
+}

@@ -130,10 +130,17 @@ func (p *placer) makeGates(first state.Class) {
 func (p *placer) add(c state.Class, fit []*candidate) {
 	queue := p.view.Queue(c)
 	if slices.ContainsFunc(fit, (*candidate).drains) {
+		awaited := p.awaitedRuns(fit)
+		if awaited == nil {
+			return
+		}
 		called := p.view.QueueFrom(c, state.TierChild)
 		queue = func(yield func(*state.Execution) bool) {
 			for e := range called {
-				if p.choose(fit, demandOf(e, *p.target(e))) != nil && !yield(e) {
+				if !awaited(e.Run) {
+					continue
+				}
+				if to, _ := p.choose(fit, demandOf(p.view, e, *p.target(e))); to != nil && !yield(e) {
 					return
 				}
 			}

@@ -18,13 +18,19 @@ const (
 	outlierAfter = 10
 )
 
-// learn remembers the memory that an execution of a target has used. Targets that never use much are not remembered.
+// learn remembers the memory that an execution of a target has used, in place of what was known of it. Targets that never use much are not remembered.
 func (d *decision) learn(e *state.Execution, memory int64) {
 	row := d.Served(e.Workspace, e.Module, e.Target)
 	if memory == 0 || memory < state.NotableMemory && len(row.Peaks) == 0 {
 		return
 	}
-	row.Peaks = append(slices.Clone(row.Peaks[max(0, len(row.Peaks)+1-keptPeaks):]), memory)
+	row.Peaks = slices.Clone(row.Peaks)
+	if e.Used != nil {
+		if i := slices.Index(row.Peaks, e.Used.Memory); i >= 0 {
+			row.Peaks = slices.Delete(row.Peaks, i, i+1)
+		}
+	}
+	row.Peaks = append(row.Peaks[max(0, len(row.Peaks)+1-keptPeaks):], memory)
 	if slices.Max(row.Peaks) < state.NotableMemory {
 		row.Peaks = nil
 	}
@@ -55,103 +61,6 @@ func expectsAfter(e *state.Execution) int64 {
 	return e.Expects
 }
 
-// demand is an execution as far as memory is concerned.
-type demand struct {
-	*state.Execution
-	expected int64 // bytes, on nodes where its target does not say what it needs
-}
-
-func demandOf(e *state.Execution, target state.Served) demand {
-	return demand{e, max(e.Expects, Expected(target))}
-}
-
-// on gives the bytes that the execution would take on a session whose target needs so much, and whether these are only expected.
-func (m demand) on(needs state.Amounts) (bytes int64, expected bool) {
-	if n := needs[state.ResourceMemory]; n > 0 {
-		return n / state.One, false
-	}
-	return m.expected, m.expected > 0
-}
-
-// fillable is how many bytes of a session may be given out if some of them are only expected. The rest is for the system, the node and errors.
-func fillable(s *state.Session) int64 { return s.Resources[state.ResourceMemory] / state.One / 10 * 9 }
-
-// hasMemory tells whether the memory of a session has room for an execution beside all that is there.
-func (s Stock) hasMemory(session *state.Session, needs state.Amounts, m demand) bool {
-	bytes, expected := m.on(needs)
-	held := s.Expected(session.ID)
-	if bytes == 0 || !expected && held == 0 || fillable(session) == 0 {
-		return true
-	}
-	return s.Used(session.ID, state.ResourceMemory)/state.One+held+bytes <= fillable(session)
-}
-
-// lastResort is the session on which an execution starts although no session has room for it, nil if it has to wait. able are all that could run it.
-//
-// An execution waits as long as there will be room somewhere when the work there has ended. If there will be none, it goes to the session that comes
-// closest, once nothing else there works with much memory. Executions that may be waiting for it cannot be expected to end, and do not hold it up.
-func (s Stock) lastResort(v *state.View, able []*state.Session, m demand) *state.Session {
-	var best *state.Session
-	var most int64
-	awaited := m.Tier != state.TierRoot
-	for range v.Linked(m.ID()) { // a call has found this run in the cache
-		awaited = true
-	}
-	for _, session := range able {
-		prospect, busy := fillable(session), false
-		for _, h := range s.memoryHolds(session.ID) {
-			if awaited && mayWait(v, h) {
-				prospect -= h.Memory()
-			} else {
-				busy = true
-			}
-		}
-		if bytes, _ := m.on(needsOf(session)[m.Class().Untagged()]); bytes <= prospect {
-			return nil
-		}
-		// Equal machines differ a little in what they report, and each of them is as good as the others.
-		switch slack := fillable(session) / 20; {
-		case session == able[0] || prospect > most+slack:
-			if best, most = session, prospect; busy {
-				best = nil
-			}
-		case best == nil && !busy && prospect >= most-slack:
-			best = session
-		}
-	}
-	return best
-}
-
-// mayWait tells whether an execution may be waiting for another one: it has made a call, has asked for a result, or has written to a stream.
-func mayWait(v *state.View, h *state.Hold) bool {
-	id, _ := state.ParseExecutionID(h.Execution)
-	e := v.Execution(id)
-	if e == nil || e.Result != nil && !writesStreams(v, e) {
-		return false
-	}
-	for range v.Children(id) {
-		return true
-	}
-	for range v.Dependencies(id) {
-		return true
-	}
-	return streamed(v, e)
-}
-
-// ableSessions are those that could run an execution if nothing else were there.
-func ableSessions(v *state.View, e *state.Execution) (able []*state.Session) {
-	if last := lastSession(v, e); last != nil {
-		return []*state.Session{last}
-	}
-	class, required := e.Class(), state.ParseRequires(e.Requires)
-	for s := range v.SessionsByWorkspace(e.Workspace) {
-		if s.State == state.SessionOpen && s.SilentSince == 0 && s.Serves(class) && fits(s, required) && len(lacks(s, class)) == 0 {
-			able = append(able, s)
-		}
-	}
-	return able
-}
-
 // shortOfMemory says why an execution waits for memory that is only expected, and which holds it waits for; "" if it does not.
 func (y *Why) shortOfMemory(e *state.Execution) (reason string, holds func(*state.Hold) bool) {
 	m, able := y.demand(e), ableSessions(y.view, e)
@@ -177,7 +86,10 @@ func (y *Why) shortOfMemory(e *state.Execution) (reason string, holds func(*stat
 	}
 	var parts []string
 	for _, s := range large[:min(3, len(large))] {
-		held := y.stock.Used(s.ID, state.ResourceMemory)/state.One + y.stock.Expected(s.ID)
+		held := y.stock.memory(s.ID)
+		if other := y.stock.keptFrom(s, m); other != nil && held+bytes <= fillable(s) {
+			return fmt.Sprintf("%s, and %s keeps its memory for %s, which has waited long for it", reason, s.NodeName, other.ID().StepID()), nil
+		}
 		parts = append(parts, fmt.Sprintf("%s of %s on %s", state.SizeText(held), state.SizeText(s.Resources[state.ResourceMemory]/state.One), s.NodeName))
 	}
 	if more := len(large) - len(parts); more > 0 {
@@ -189,7 +101,7 @@ func (y *Why) shortOfMemory(e *state.Execution) (reason string, holds func(*stat
 }
 
 func (y *Why) demand(e *state.Execution) demand {
-	return demandOf(e, y.view.Served(e.Workspace, e.Module, e.Target))
+	return demandOf(y.view, e, y.view.Served(e.Workspace, e.Module, e.Target))
 }
 
 // starvedText says how much memory an execution had when it ran out, and what can be done.
@@ -199,7 +111,7 @@ func starvedText(v *state.View, e *state.Execution) string {
 	text := fmt.Sprintf("It had %s of the %s of %s when the memory ran out", state.SizeText(e.Used.Memory), state.SizeText(has), here.NodeName)
 	most, name := has+has/20, ""
 	for s := range v.SessionsByWorkspace(e.Workspace) {
-		if n := s.Resources[state.ResourceMemory] / state.One; s.Stays() && n > most && s.Serves(e.Class()) && fits(s, state.ParseRequires(e.Requires)) {
+		if n := s.Resources[state.ResourceMemory] / state.One; s.State == state.SessionOpen && n > most && s.Serves(e.Class()) && fits(s, state.ParseRequires(e.Requires)) {
 			most, name = n, s.NodeName
 		}
 	}

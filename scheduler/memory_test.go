@@ -184,3 +184,86 @@ func TestUsageAfterTheResult(t *testing.T) {
 		t.Errorf("used %+v, result %v, peaks %v", e.Used, e.Result.Type, peaks)
 	}
 }
+
+// hungry makes the task known to use so many bytes, and gives a caller.
+func (r *rig) hungry(memory int64) (root string, next func(...func(*SubmitStep)) string) {
+	root, next = r.caller()
+	r.ends(next(), memory)
+	r.ends(next(), memory)
+	return root, next
+}
+
+// Tasks that have asked for a result which is there, or is on its way, end by themselves. So others wait for them.
+func TestWhoCountsAsWaiting(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.machine("S1", 8, nil)
+	_, next := r.hungry(3 * gib)
+	done, _ := r.caller()
+	r.ends(done, 0)
+	running, _ := r.caller()
+	ids := []string{next(), next(), next()}
+	r.ok(&AddDependency{Session: "S1", Execution: ids[0], On: []string{done}})
+	r.ok(&AddDependency{Session: "S1", Execution: ids[1], On: []string{running}})
+	if got := r.begun(ids); len(got) != 2 {
+		t.Errorf("begun are %v", got)
+	}
+	r.ok(&AddDependency{Session: "S1", Execution: ids[0], On: ids[2:]})
+	r.ok(&AddDependency{Session: "S1", Execution: ids[1], On: ids[2:]})
+	if got := r.where(ids[2]); got != "S1" {
+		t.Errorf("when both wait for the third: %s", got)
+	}
+}
+
+func TestMemoryIsKeptForWhatIsOverdue(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.machine("S1", 8, nil)
+	_, next := r.hungry(2 * gib)
+	two := 2
+	large, first := next(func(c *SubmitStep) { c.Retries = &state.Retries{Limit: &two} }), next()
+	r.starves(large, 3*gib)
+	large = large[:len(large)-1] + "2"
+	r.now++
+	second := next()
+	r.ends(first, gib)
+	r.now += overdueAfter
+	third := next()
+	if got := r.where(third); !strings.Contains(got, "S1 keeps its memory for "+large[:len(large)-2]) || r.last.Again == 0 {
+		t.Errorf("beside an overdue one: %s", got)
+	}
+	r.now += lastingAfter
+	if r.step(); r.where(third) != "S1" {
+		t.Errorf("when what is in the way has lasted long: %s", r.where(third))
+	}
+	r.ends(second, gib)
+	fourth := next()
+	r.ends(third, gib)
+	if a, b := r.where(large), r.where(fourth); a != "S1" || b == "S1" {
+		t.Errorf("the overdue one: %s; the one after it: %s", a, b)
+	}
+}
+
+// The larger machine will never have room, because the caller has its GPU.
+func TestExpectedMemoryBesideAGPU(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	gpu := state.Amounts{state.ResourceGPU: state.One}
+	open := func(name string, size int64) {
+		r.ok(&OpenSession{Session: name, Project: "p", Workspace: "w", Node: name, NodeName: name, Boot: "1", Slots: 9,
+			Resources: state.Amounts{state.ResourceMemory: size * gib * state.One, state.ResourceGPU: state.One},
+			Targets:   []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Needs: gpu}, {Module: "m", Name: "task", Type: state.TypeTask, Needs: gpu}}})
+		r.ready(name, r.workspace())
+	}
+	r.workspace()
+	open("alpha", 64)
+	_, next := r.caller()
+	open("beta", 8)
+	for range 3 {
+		id := next()
+		if got := r.where(id); got != "beta" {
+			t.Fatal(got)
+		}
+		r.ends(id, 8*gib-1)
+	}
+}

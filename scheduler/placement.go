@@ -20,6 +20,9 @@ func (b *batch) place() {
 		if p.limits != nil {
 			b.out.Again = p.limits.reopens
 		}
+		if p.stock != nil && len(p.stock.kept) > 0 && (b.out.Again == 0 || b.out.Again > b.Now+lookAgain) {
+			b.out.Again = b.Now + lookAgain
+		}
 	}()
 	for _, change := range p.gates {
 		if b.try(change) != nil {
@@ -52,6 +55,9 @@ func (b *batch) place() {
 		}
 	}
 }
+
+// lookAgain is after how many milliseconds placement looks whether memory is still kept for an overdue execution.
+const lookAgain = 60_000
 
 // assign gives an execution to a session. It holds the names and resources that it needs until nothing of it is alive.
 func (d *decision) assign(m move) error {
@@ -114,7 +120,7 @@ type placer struct {
 	candidates map[string][]*candidate // by workspace, those of one by session id
 	open       []string                // workspaces in which something may be placed, sorted
 	limits     *Limits
-	stock      Stock // nil until something needs a resource or is expected to use much memory
+	stock      *rooms // nil until something needs a resource or is expected to use much memory
 	heads      queueHeap
 	more       bool // something was left for the next batch
 	// gates are changes of those that were looked at. gated says that more of them may open once something was placed.
@@ -146,7 +152,7 @@ func newPlacer(v *state.View, soft Soft, now int64) *placer {
 			c := &candidate{s, soft.Sessions[id], needsOf(s)}
 			p.candidates[s.Workspace] = append(p.candidates[s.Workspace], c)
 			if c.needs != nil && p.stock == nil {
-				p.stock = NewStock(v)
+				p.stock = newRooms(v, now)
 			}
 		}
 	}
@@ -261,11 +267,17 @@ func (p *placer) next() (m move, ok bool) {
 	for len(p.heads) > 0 {
 		h := p.heads[0]
 		e := h.head
-		wants := demandOf(e, *p.target(e))
-		a := p.choose(h.fit, wants)
-		// Behind a root that is held back by the cap stand only roots: tiers are the first order of a queue. Behind an attempt that needs more memory than
-		// others of its target, there may be one that fits.
-		passed := a == nil && e.Expects > 0 && h.passed < maxBehind
+		wants := demandOf(p.view, e, *p.target(e))
+		var a *candidate
+		short := slices.Contains(h.short, wants.appetite)
+		if !short {
+			if a, short = p.choose(h.fit, wants); short {
+				h.short = append(h.short, wants.appetite)
+			}
+		}
+		// Behind a root that is held back by the cap stand only roots: tiers are the first order of a queue. Behind one that is short of memory, there
+		// may be one that needs less, or that others wait for.
+		passed := short && h.passed < maxBehind
 		if a == nil && !passed || p.limits.closed(e.Class()) || h.moved == maxBehind {
 			p.more = p.more || h.moved == maxBehind
 			h.stop()
@@ -287,7 +299,10 @@ func (p *placer) next() (m move, ok bool) {
 			continue
 		}
 		m = move{execution: e, to: a, names: p.limits.Of(e)}
-		given, _ := p.stock.room(a.session, a.needsOf(e))
+		var given grant
+		if p.stock != nil {
+			given, _ = p.stock.room(a.session, a.needsOf(e))
+		}
 		if bytes, expected := wants.on(a.needsOf(e)); expected {
 			given.expects = bytes
 		}
@@ -354,10 +369,10 @@ func gone(v *state.View, soft Soft, e *state.Execution) bool {
 }
 
 // choose the least loaded agent of those that take the execution and have the resources for it. It prefers one that has the files of the run, then one of
-// another node than the attempt before it failed on; ties go by rendezvous hash, so that they spread.
-func (p *placer) choose(among []*candidate, wants demand) *candidate {
+// another node than the attempt before it failed on; ties go by rendezvous hash, so that they spread. If there is none, it tells whether memory is the reason.
+func (p *placer) choose(among []*candidate, wants demand) (best *candidate, noMemory bool) {
 	if wants.expected > 0 && p.stock == nil {
-		p.stock = NewStock(p.view)
+		p.stock = newRooms(p.view, p.now)
 	}
 	e, avoid := wants.Execution, ""
 	for before := range earlier(p.view, e) {
@@ -366,7 +381,6 @@ func (p *placer) choose(among []*candidate, wants demand) *candidate {
 		}
 		break
 	}
-	var best *candidate
 	var short []*candidate // of memory
 	for _, c := range among {
 		if !c.takes(e) || best != nil && !c.before(best, e, avoid) {
@@ -377,20 +391,25 @@ func (p *placer) choose(among []*candidate, wants demand) *candidate {
 				continue
 			}
 		}
+		if p.stock == nil {
+			best = c
+			continue
+		}
 		switch _, ok := p.stock.room(c.session, c.needsOf(e)); {
-		case ok && p.stock.hasMemory(c.session, c.needsOf(e), wants):
+		case ok && p.stock.fits(c.session, c.needsOf(e), wants):
 			best = c
 		case ok:
 			short = append(short, c)
 		}
 	}
-	if best == nil && len(short) > 0 {
-		last := p.stock.lastResort(p.view, ableSessions(p.view, e), wants)
-		if i := slices.IndexFunc(short, func(c *candidate) bool { return last != nil && c.session.ID == last.ID }); i >= 0 {
-			return short[i]
-		}
+	if best != nil || len(short) == 0 {
+		return best, false
 	}
-	return best
+	last := p.stock.lastResort(wants)
+	if i := slices.IndexFunc(short, func(c *candidate) bool { return last != nil && c.session.ID == last.ID }); i >= 0 {
+		return short[i], false
+	}
+	return nil, true
 }
 
 func (c *candidate) before(other *candidate, e *state.Execution, avoid string) bool {
@@ -413,7 +432,10 @@ func (p *placer) taken(m move) {
 		m.to.soft.Roots++
 	}
 	p.limits.take(m.execution.Workspace, m.names)
-	p.stock.take(m.hold)
+	if p.stock != nil {
+		p.stock.take(m.hold)
+		p.stock.kept = nil // the overdue one may have started
+	}
 	for _, s := range m.starts {
 		p.limits.starts[nameOf{s.Workspace, s.Name}] = s
 	}
@@ -428,8 +450,9 @@ type queueHead struct {
 	stop func()
 	// moved is how many of the class had to wait behind the limit of a name.
 	moved int
-	// passed is how many were left in the queue because they need more memory than the others.
+	// passed is how many were left in the queue because memory is short, and short has their kinds.
 	passed int
+	short  []appetite
 }
 
 type queueHeap []*queueHead

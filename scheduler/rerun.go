@@ -51,7 +51,7 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 		}
 	}
 	e := d.newAttempt(step, r.Workspace, latest.Attempt+1, latest.Tier)
-	e.Lap, e.CreatedBy = latest.Lap, d.creator()
+	e.Lap, e.CreatedBy, e.Expects = latest.Lap, d.creator(), expectsAfter(latest)
 	if !r.SameVersion {
 		d.renew(e)
 	} else if err := d.reuse(e); err != nil {

@@ -21,7 +21,7 @@ type inUse struct {
 	amounts state.Amounts
 	gpus    map[int]int64 // in thousandths, by number
 	expects int64         // bytes of memory
-	holds   []*state.Hold // those with memory
+	holds   []*state.Hold
 }
 
 // grant is what an execution gets of its node.
@@ -63,9 +63,7 @@ func (s Stock) take(h *state.Hold) {
 	for _, gpu := range h.GPUs {
 		used.gpus[gpu] += min(h.Uses[state.ResourceGPU], state.One)
 	}
-	if used.expects += h.Expects; h.Memory() > 0 {
-		used.holds = append(used.holds, h)
-	}
+	used.expects, used.holds = used.expects+h.Expects, append(used.holds, h)
 }
 
 // Expected is how many bytes of memory the executions of a session are expected to use, beyond what their targets need.
@@ -76,7 +74,12 @@ func (s Stock) Expected(session string) int64 {
 	return 0
 }
 
-func (s Stock) memoryHolds(session string) []*state.Hold {
+// memory is how many bytes the executions of a session need or are expected to use.
+func (s Stock) memory(session string) int64 {
+	return s.Used(session, state.ResourceMemory)/state.One + s.Expected(session)
+}
+
+func (s Stock) holds(session string) []*state.Hold {
 	if used := s[session]; used != nil {
 		return used.holds
 	}

@@ -46,7 +46,10 @@ func (d *decision) spawn(e *state.Execution, call *state.Step) {
 		ID: d.newRunID(), Workspace: e.Workspace, Module: e.Module, Target: e.Target, CreatedAt: d.now, Steps: 1,
 		Requires: effective(caller, call), Parent: e.ID().String(), Memo: call.Memo, Durable: call.Durable,
 		ScheduledAt: caller.ScheduledAt, Zone: caller.Zone, Priority: caller.Priority, Labels: caller.Labels,
-		FirstBy: cmp.Or(caller.CreatedBy, caller.FirstBy), FirstSchedule: cmp.Or(caller.Schedule, caller.FirstSchedule),
+		FirstBy: cmp.Or(caller.CreatedBy, caller.FirstBy),
+	}
+	if run.FirstBy == "" {
+		run.FirstSchedule = cmp.Or(caller.Schedule, caller.FirstSchedule)
 	}
 	root := &state.Step{
 		Run: run.ID, Number: 1, Module: call.Module, Target: call.Target, Type: state.TypeWorkflow, Arguments: call.Arguments,

@@ -54,6 +54,7 @@ func (r *Suspend) decide(d *decision) (Answer, error) {
 	step := d.Step(e.ID().StepID())
 	next := d.newAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
 	next.Failures, next.Lap = e.Failures, e.Lap // it counts as neither failure nor success
+	next.Expects = e.Expects
 	if step.Durable {
 		next.DeferKey = "" // as resume has it
 		if !d.progressed(e) {

@@ -58,18 +58,27 @@ func onlyThere(requires string) string {
 // lastSession is the draining session that still takes an execution, nil if there is none. No other session can run the execution, and the node waits for
 // its caller. A node that stops does not wait for a durable caller that can go on elsewhere, unless only this node may run the call.
 func lastSession(v *state.View, e *state.Execution) *state.Session {
-	caller, class := callerOf(v, e), e.Class()
+	if s := drainedFor(v, e); s != nil {
+		return s
+	}
+	caller := callerOf(v, e)
 	if caller == nil || caller.Result != nil && !writesStreams(v, caller) {
 		return nil
 	}
 	s := v.Session(caller.Session)
-	if s == nil || s.State != state.SessionDraining || !s.Serves(class) || !fits(s, state.ParseRequires(e.Requires)) || len(lacks(s, class)) > 0 || NoSession(v, class) == "" {
+	if s == nil || s.State != state.SessionDraining || !onlyOne(v, s, e) {
 		return nil
 	}
-	if node, _ := callersNode(e.Requires); node == "" && !s.Drained && v.Step(caller.ID().StepID()).Durable && !streamed(v, caller) && lastSession(v, caller) == nil {
+	if node, _ := callersNode(e.Requires); node == "" && v.Step(caller.ID().StepID()).Durable && !streamed(v, caller) && lastSession(v, caller) == nil {
 		return nil
 	}
 	return s
+}
+
+// onlyOne tells whether a session can run an execution that no open session can.
+func onlyOne(v *state.View, s *state.Session, e *state.Execution) bool {
+	class := e.Class()
+	return s.Serves(class) && fits(s, state.ParseRequires(e.Requires)) && len(lacks(s, class)) == 0 && NoSession(v, class) != ""
 }
 
 // callerOf is the latest attempt of the execution that called another one, nil for what was started from outside.
@@ -239,13 +248,13 @@ func (y *Why) slots(e *state.Execution) (reason string, holders []string, ahead 
 // hasRoom tells whether a session has the resources for an execution now.
 func (y *Why) hasRoom(s *state.Session, e *state.Execution) bool {
 	if y.stock == nil {
-		y.stock = NewStock(y.view)
+		y.stock = newRooms(y.view, y.view.Time())
 	}
 	needs, wants := needsOf(s)[e.Class().Untagged()], y.demand(e)
-	if _, ok := y.stock.room(s, needs); !ok || y.stock.hasMemory(s, needs, wants) {
+	if _, ok := y.stock.room(s, needs); !ok || y.stock.fits(s, needs, wants) {
 		return ok
 	}
-	last := y.stock.lastResort(y.view, ableSessions(y.view, e), wants)
+	last := y.stock.lastResort(wants)
 	return last != nil && last.ID == s.ID
 }
 

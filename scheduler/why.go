@@ -14,7 +14,7 @@ import (
 type Why struct {
 	view    *state.View
 	limits  *Limits
-	stock   Stock
+	stock   *rooms
 	classes map[state.Class]string
 	started map[nameOf]string // when what waits for a rate starts
 	crowded map[crowd]string  // which resources others use, for those that classes does not hold up
@@ -22,9 +22,8 @@ type Why struct {
 
 // crowd are the executions that wait for the same resources.
 type crowd struct {
-	class   state.Class
-	tier    state.Tier
-	expects int64
+	class state.Class
+	appetite
 }
 
 // NewWhy looks at a state.
@@ -37,7 +36,7 @@ func (y *Why) Queued(e *state.Execution) string {
 	if reason, _ := y.queued(e); reason != "" {
 		return reason
 	}
-	c := crowd{e.Class(), e.Tier, e.Expects}
+	c := crowd{e.Class(), y.demand(e).appetite}
 	if _, known := y.crowded[c]; !known {
 		y.crowded[c], _ = y.taken(e)
 	}

@@ -71,9 +71,9 @@ type Execution struct {
 	// CreatedBy is who had the step run again, as in Run; "" for all other attempts.
 	CreatedBy string `codec:"by,omitempty"`
 	// Used is what it has used, nil until its node has said that.
-	Used *Usage `codec:"us,omitempty"`
+	Used *Usage `codec:"~u,omitempty"`
 	// Expects is how many bytes of memory it is expected to use because an earlier attempt ran out of memory, 0 if none did.
-	Expects int64 `codec:"xm,omitempty"`
+	Expects int64 `codec:"~x,omitempty"`
 }
 
 // LeaseOver is the Lease of an execution of which nothing can be alive any more.

@@ -31,3 +31,34 @@ func TestNewFieldsAreIntroduced(t *testing.T) {
 		}
 	}
 }
+
+// olderExecution is one of a version that knows fewer fields.
+type olderExecution struct {
+	rowCommon
+	Run       string     `codec:"r"`
+	Step      int        `codec:"s"`
+	Attempt   int        `codec:"a"`
+	Workspace string     `codec:"w"`
+	Module    string     `codec:"m"`
+	Target    string     `codec:"t"`
+	Type      TargetType `codec:"y"`
+	Tier      Tier       `codec:"i"`
+	CreatedAt int64      `codec:"c"`
+	Due       bool       `codec:"u"`
+	Result    *Result    `codec:"z"`
+}
+
+func TestOlderNodesWriteUsageAsItWasRead(t *testing.T) {
+	t.Parallel()
+	written, err := encode(&Execution{Run: "R1", Result: &Result{Type: ResultValue}, Used: &Usage{CPU: 200, Read: 70_000, Written: 5, Memory: 5 << 30, Exact: true, Of: 3 << 30}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var older olderExecution
+	if err := decode(written, &older); err != nil {
+		t.Fatal(err)
+	}
+	if again, err := encode(&older); err != nil || string(again) != string(written) {
+		t.Errorf("%x became %x, %v", written, again, err)
+	}
+}

@@ -41,9 +41,9 @@ type Run struct {
 	ForAlert bool `codec:"fa,omitempty"`
 	// Labels were given by people, schedules and tasks. Runs that it calls begin with the same.
 	Labels Labels `codec:"la,omitempty"`
-	// FirstBy and FirstSchedule are CreatedBy and Schedule of the run that has called this one, directly or through others.
-	FirstBy       string `codec:"fb,omitempty"`
-	FirstSchedule string `codec:"fs,omitempty"`
+	// FirstBy and FirstSchedule are CreatedBy and Schedule of the run that has called this one, directly or through others. At most one is set.
+	FirstBy       string `codec:"~b,omitempty"`
+	FirstSchedule string `codec:"~s,omitempty"`
 }
 
 // NormalPriority is that of runs without another one. They go from 0 to MostPriority.

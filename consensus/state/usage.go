@@ -11,6 +11,8 @@ type Usage struct {
 	Exact  bool  `codec:"e,omitempty"`
 	// Of is how much it could have had: its limit, or else the memory of its node. It is left out if Memory is below NotableMemory.
 	Of int64 `codec:"o,omitempty"`
+	// Took is for how many milliseconds its node had it. It is only given with figures that come after the result.
+	Took int64 `codec:"t,omitempty"`
 	// Starved says that the kernel has ended one of its processes because the machine had no more memory.
 	Starved bool `codec:"s,omitempty"`
 }

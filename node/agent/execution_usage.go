@@ -27,5 +27,7 @@ func (e *execution) untoldLocked() *state.Usage {
 	if e.used == nil || e.told != nil && e.used.CPU < e.told.CPU+lateCPU && e.used.Memory < e.told.Memory+state.NotableMemory {
 		return nil
 	}
-	return e.used
+	late := *e.used
+	late.Took = (e.a.Clock() - e.accepted).Milliseconds()
+	return &late
 }

@@ -32,5 +32,13 @@ func Drains(v *state.View) map[string]client.Drain {
 	for row := range v.Drains() {
 		all[row.Name] = client.Drain{At: row.At, By: row.By, Busy: why.Busy(row.Name)}
 	}
+	for s := range v.Sessions() {
+		if d, ok := all[s.NodeName]; ok {
+			if w := v.Workspace(s.Workspace); w != nil {
+				d.Project, d.Workspace = w.Project, w.Name
+			}
+			all[s.NodeName] = d
+		}
+	}
 	return all
 }

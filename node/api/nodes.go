@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -48,6 +49,12 @@ func (s *Server) nodes(w http.ResponseWriter, r *http.Request) error {
 		if n.Project != sees.project || !sees.by.Sees(n.Project, n.Workspace) {
 			n.Hidden = n.Project != "" // otherwise it has said nothing
 			n.Modules, n.Workspace, n.Provides = []client.NodeModule{}, "", nil
+		}
+	}
+	for name, d := range doc.Drains {
+		machine := slices.ContainsFunc(doc.Nodes, func(n client.Node) bool { return n.Name == name })
+		if !machine && (d.Project != sees.project || !sees.by.Sees(d.Project, d.Workspace)) { // a worker
+			delete(doc.Drains, name)
 		}
 	}
 	writeJSON(w, http.StatusOK, doc)

@@ -54,7 +54,7 @@ func CostsOf(v *state.View, run string) (costs []Cost) {
 			i, place[key] = len(costs), len(costs)
 			costs = append(costs, Cost{Task: e.Module + "/" + e.Target, Node: v.NodeName(e.Node)})
 		}
-		one := Cost{Attempts: 1, CPU: u.CPU, Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryTime: u.Memory >> 20 * max(e.CompletedAt-e.AssignedAt, 0) / 1000}
+		one := Cost{Attempts: 1, CPU: u.CPU, Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryTime: u.Memory >> 20 * max(e.CompletedAt-e.AssignedAt, u.Took) / 1000}
 		if u.Starved {
 			one.Starved = 1
 		}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/clock"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -107,7 +108,9 @@ func (p *Archiver) restore(run string) error {
 func restoreRequests(runs []*archivedRun) (out []*scheduler.UnpackRuns) {
 	bytes := restoreBytes + 1
 	for _, r := range runs {
-		part := scheduler.UnpackedRun{Run: r.run, Pack: r.pack, Digest: r.summary.Digest}
+		// The scheduler compares the rows as this version writes them. The version that has archived them may have known other fields, and so had another order.
+		_, digest, _ := state.EncodeRun(r.view, r.run) // they were decoded a moment ago
+		part := scheduler.UnpackedRun{Run: r.run, Pack: r.pack, Digest: digest}
 		size, from := 0, 0
 		for i, row := range r.rows {
 			if size += row.Size(); size > restoreBytes && i > from {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// confine puts an executor into a control group of its own, before it has its job.
+// confine puts an executor into a control group of its own, before it has its job. That takes milliseconds, for which nothing else waits.
 func (s *server) confine(m message) {
 	text := ""
 	if err := s.enter(m); err != nil {
@@ -15,31 +15,21 @@ func (s *server) confine(m message) {
 }
 
 func (s *server) enter(order message) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	m := s.meters[order.ID]
-	if m == nil || s.procs[m.pid] != order.ID {
+	m := s.meterOf(order.ID)
+	if m == nil {
 		return nil // it has ended, which is reported
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.reaped {
+		return nil
 	}
 	group, err := s.Groups.New(fmt.Sprintf("%s-%d", strings.ReplaceAll(s.Boot, "/", "-"), order.ID), order.Memory, order.Processors)
 	if err != nil {
 		return err
 	}
-	m.mu.Lock()
 	m.group = &group
-	m.mu.Unlock()
 	return group.Add(m.pid)
-}
-
-// overMemory says whether the kernel has ended processes of an executor because its group was over its limit.
-func (s *server) overMemory(id uint64) bool {
-	m := s.meterOf(id)
-	if m == nil {
-		return false
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.group != nil && m.group.Usage().Exceeded
 }
 
 // removeGroup removes the group of an executor; false if it is not empty yet.

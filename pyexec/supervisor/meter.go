@@ -60,7 +60,7 @@ func (m *meter) sample() Usage {
 func (m *meter) readGroup() {
 	if m.group != nil {
 		g := m.group.Usage()
-		m.used = m.used.Merge(Usage{CPU: g.CPU, Sampled: g.Own, Charged: g.Peak, Cached: g.Cached, Starved: g.Killed && !g.Exceeded})
+		m.used = m.used.Merge(Usage{CPU: g.CPU, Sampled: g.Own, Charged: g.Peak, Cached: g.Cached, Starved: g.Killed && !g.Exceeded, Exceeded: g.Exceeded})
 	}
 }
 

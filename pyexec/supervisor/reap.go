@@ -87,7 +87,7 @@ func (s *server) ended(id uint64, pgid int, ws syscall.WaitStatus, used *syscall
 	if ws.Signaled() {
 		status.Signal, status.CPU = int(ws.Signal()), int64(used.Utime.Sec+used.Stime.Sec)
 		status.OOM = ws.Signal() == unix.SIGKILL && s.memory.recent()
-		status.Over = ws.Signal() == unix.SIGKILL && s.overMemory(id)
+		status.Over = ws.Signal() == unix.SIGKILL && status.Used.Exceeded
 	}
 	report := func() {
 		s.mu.Lock()

@@ -168,7 +168,7 @@ func (s *server) handle(m message, fds []int) {
 	case "lease":
 		s.lease(m.ID, time.Duration(m.Extra))
 	case "confine":
-		s.confine(m)
+		go s.confine(m)
 	case "measure":
 		s.measure(m.ID)
 	case "endStrays":

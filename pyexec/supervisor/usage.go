@@ -18,6 +18,8 @@ type Usage struct {
 	Cached  int64 `json:"cached,omitempty"`
 	// Starved says that the kernel has ended a process of the control group because the machine had no more memory.
 	Starved bool `json:"starved,omitempty"`
+	// Exceeded says that it has done so because the group was over its limit.
+	Exceeded bool `json:"exceeded,omitempty"`
 }
 
 // Merge gives the higher of each figure.
@@ -25,7 +27,7 @@ func (u Usage) Merge(o Usage) Usage {
 	return Usage{
 		CPU: max(u.CPU, o.CPU), Read: max(u.Read, o.Read), Written: max(u.Written, o.Written),
 		Resident: max(u.Resident, o.Resident), Shared: max(u.Shared, o.Shared), Sampled: max(u.Sampled, o.Sampled),
-		Charged: max(u.Charged, o.Charged), Cached: max(u.Cached, o.Cached), Starved: u.Starved || o.Starved,
+		Charged: max(u.Charged, o.Charged), Cached: max(u.Cached, o.Cached), Starved: u.Starved || o.Starved, Exceeded: u.Exceeded || o.Exceeded,
 	}
 }
 
@@ -38,5 +40,9 @@ func (u Usage) Memory() (bytes int64, exact bool) {
 	if bytes = max(u.Charged-doubt, u.Sampled); u.Charged > 0 && doubt <= u.Charged/20 {
 		return bytes, true
 	}
-	return max(bytes, u.Resident-u.Shared), false
+	own := u.Resident - u.Shared
+	if u.Charged > 0 {
+		own = min(own, u.Charged) // it may have mapped a file between two samples
+	}
+	return max(bytes, own), false
 }

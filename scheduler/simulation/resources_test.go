@@ -70,12 +70,25 @@ func spare(v *state.View, s *state.Session, e *state.Execution) bool {
 	if guessed := expected > 0 || needs["memory"] == 0; wants > 0 && guessed && memory+expected+wants > s.Resources["memory"]/10*9 {
 		return false // it may start all the same, and has to if it would wait for ever
 	}
+	if wants > 0 && needs["memory"] == 0 && memory+expected > 0 && overdue(v, e.Workspace) {
+		return false
+	}
 	for gpu := range int(s.Resources["gpu"] / state.One) {
 		if gpus[gpu]+needs["gpu"] <= state.One {
 			return true
 		}
 	}
 	return needs["gpu"] == 0
+}
+
+// overdue tells whether something has been queued for so long that memory may be kept for it.
+func overdue(v *state.View, workspace string) bool {
+	for e := range v.Unfinished(workspace) {
+		if e.Queued() && v.Time()-max(e.CreatedAt, e.ExecuteAfter) >= 10*60*1000 {
+			return true
+		}
+	}
+	return false
 }
 
 // resources fails if an agent was given something that needs more than the others that may be alive there have left.

@@ -46,6 +46,9 @@ type Drain struct {
 	By string `json:"by,omitempty"`
 	// Busy is how many executions still run there. Durable ones that only wait do not count, because they go on elsewhere when the node stops.
 	Busy int `json:"busy"`
+	// Project and Workspace are those that it serves.
+	Project   string `json:"-"`
+	Workspace string `json:"-"`
 }
 
 // Fault is something wrong with a node, as some node sees it.
