@@ -215,6 +215,9 @@ func aloneText(s consensus.Standing, name func(id string) string, spare int) str
 	}
 	i := slices.IndexFunc(s.Servers, func(srv consensus.ServerStanding) bool { return srv.Voter })
 	text := fmt.Sprintf("does not survive the loss of %s, the only voter; ", name(s.Servers[i].ID))
+	if spare < 2 && s.Target >= 3 && len(s.Servers) >= 3 {
+		return text + "two more nodes will vote once they are in contact and have caught up"
+	}
 	if spare < 2 || s.Target < 3 {
 		return text + "with a third node it survives the loss of any one"
 	}

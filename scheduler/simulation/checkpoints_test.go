@@ -62,12 +62,27 @@ func (o *oracle) found(e *oracleExec) map[string]string {
 	return nil
 }
 
+// inherit gives a new step of a durable run the checkpoints of the latest equal call that has failed, if it has got any.
+func (o *oracle) inherit(v *state.View, e *oracleExec, row *state.Execution) {
+	if row.MemoKey == "" || o.found(e) != nil || len(scheduler.Checkpoints(v, row)) == 0 {
+		return
+	}
+	for before := range v.RunExecutions(row.Run, 0) {
+		if known := o.execs[before.ID().String()]; before.Step < row.Step && before.MemoKey == row.MemoKey && before.Result != nil && known != nil && o.found(known) != nil {
+			o.checkpoints[step(e.id)+" "+e.workspace] = maps.Clone(o.found(known))
+		}
+	}
+}
+
 // compareCheckpoints holds that every execution which has not begun finds the last word of those before it.
 func (o *oracle) compareCheckpoints(v *state.View) error {
 	for _, id := range o.order {
 		e := o.execs[id]
 		parsed, _ := state.ParseExecutionID(id)
 		row := v.Execution(parsed)
+		if row != nil && row.Attempt == 1 && row.CreatedAt == v.Time() {
+			o.inherit(v, e, row)
+		}
 		if e.result != "" || e.session != "" || row == nil {
 			continue
 		}
