@@ -152,7 +152,8 @@ func (r *Deploy) compare(old *state.Deployment) error {
 	return nil
 }
 
-// takeModules refuses modules that another deployment or nodes themselves serve, or takes them over for new runs.
+// takeModules refuses modules that another deployment or nodes themselves serve, or takes them over for new runs. A project takes over from
+// a single file without being asked to, unless a schedule runs that: the file was a first try of it.
 func (d *decision) takeModules(to *state.Deployment, modules []string, replace bool) error {
 	for _, module := range modules {
 		if slices.Contains(to.Serves, module) {
@@ -166,7 +167,7 @@ func (d *decision) takeModules(to *state.Deployment, modules []string, replace b
 		}
 		switch {
 		case by == "":
-		case !replace:
+		case !replace && !(other != nil && other.Script && !to.Script && !d.scheduled(to.Workspace)[module]):
 			return &Error{Code: CodeModuleServed, Message: "the module " + module + " is already served by " + by, Details: map[string]string{"module": module},
 				Hint: "deploy with --replace to take it over for new runs, or give the module another name"}
 		case other != nil:

@@ -71,10 +71,7 @@ func (d *decision) makeRoom(workspace string) error {
 		return nil
 	}
 	uses := d.CodeInUse(workspace)
-	scheduled := map[string]bool{}
-	for s := range d.Schedules(workspace) {
-		scheduled[s.Plan.Module] = scheduled[s.Plan.Module] || !s.Removed
-	}
+	scheduled := d.scheduled(workspace)
 	var oldest *state.Deployment
 	for _, by := range all {
 		needed := slices.ContainsFunc(by.Versions, func(v state.DeployedVersion) bool { return uses[v.Code] > 0 }) || slices.ContainsFunc(by.Serves, func(m string) bool { return scheduled[m] })
@@ -87,6 +84,15 @@ func (d *decision) makeRoom(workspace string) error {
 			Hint: "remove one that you no longer need with 'coflux deployments remove', or deploy several projects as one"}
 	}
 	return d.undeploy(oldest)
+}
+
+// scheduled are the modules with a workflow that a schedule starts.
+func (d *decision) scheduled(workspace string) map[string]bool {
+	modules := map[string]bool{}
+	for s := range d.Schedules(workspace) {
+		modules[s.Plan.Module] = modules[s.Plan.Module] || !s.Removed
+	}
+	return modules
 }
 
 // withoutSchedules copies modules without the schedules that their code declares.

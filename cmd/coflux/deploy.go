@@ -175,6 +175,9 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 			d.Deployed, d.Changed, err = client.Deployed{Name: p.name, Version: now.Version}, false, nil
 		}
 		if err != nil {
+			if o.script && client.IsCode(err, client.CodeModuleServed) {
+				return nil, &hintError{errors.New(sentence(err)), "rename the file, or deploy the project that has it. With --replace, the file takes its place for new runs, and the schedules in its code stop"}
+			}
 			return nil, deployError(err, p.name)
 		}
 	}
@@ -198,10 +201,10 @@ func overtaker(ctx context.Context, c *client.Client, workspace, name string, re
 	return now
 }
 
-// is tells whether the project, with an environment, is the current version of a deployment.
+// is tells whether the project, with an environment, is the current version of a deployment, and no other one has taken a module of it over.
 func (p *project) is(d client.Deployment, spec json.RawMessage) bool {
 	i := slices.IndexFunc(d.Versions, func(v client.DeploymentVersion) bool { return v.Version == d.Version })
-	return i >= 0 && d.Versions[i].Bundle == p.bundle.Key && sameJSON(d.Versions[i].Environment, spec) && slices.Equal(slices.Sorted(slices.Values(d.Versions[i].Modules)), slices.Sorted(slices.Values(p.modules)))
+	return i >= 0 && !d.TakenOver && d.Versions[i].Bundle == p.bundle.Key && sameJSON(d.Versions[i].Environment, spec) && slices.Equal(slices.Sorted(slices.Values(d.Versions[i].Modules)), slices.Sorted(slices.Values(p.modules)))
 }
 
 // store sends a blob that the mesh does not have.

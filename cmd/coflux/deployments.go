@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,6 +52,9 @@ func (o *deploymentsOptions) run(ctx context.Context, a *app, _ []string) error 
 		d := doc.Value[name]
 		for _, v := range d.Versions {
 			rows = append(rows, versionRow(name, d, v))
+		}
+		if d.TakenOver {
+			troubles = append(troubles, fmt.Sprintf("Another deployment has taken over from %s. New runs take these modules from %s: %s.", name, name, cmp.Or(strings.Join(d.Modules, ", "), "none")))
 		}
 		for _, node := range slices.Sorted(maps.Keys(d.Nodes)) {
 			if why := d.Nodes[node]; why != "" {

@@ -48,7 +48,15 @@ func TestDeployToRealNodes(t *testing.T) {
 	see("8\n", "run", filepath.Join(dir, "double.py"), "half", "--result", "16")
 	see("2\n", "run", write("two.py", workflow+"one(): return 1\n@workflow\ndef two(): return 2\n"), "two", "--result")
 	see(`"echo"`, "run", write("word.py", workflow+"echo(word=None): return word\n"), "echo", "--result")
+	see("3\n", "run", write("trial/trial.py", "from coflux import workflow\n@workflow(name='daily-etl')\ndef f(): return 3\n"), "--result")
+	tried := write("tried/trial.py", "from coflux import workflow\n@workflow(name='daily-etl')\ndef f(): return 4\n")
+	see("tried 1 → ", "deploy", filepath.Dir(tried))
+	see("4\n", "submit", "--result", "trial/daily-etl")
 	a, _, refusal := plainApp()
+	if code := a.main(t.Context(), []string{"--host", host, "run", filepath.Join(dir, "trial", "trial.py")}); code == 0 || !strings.Contains(refusal.String(), "the schedules in its code stop") {
+		t.Errorf("a file whose module a project has taken over: status %d: %s", code, refusal.String())
+	}
+	a, _, refusal = plainApp()
 	if code := a.main(t.Context(), []string{"--host", host, "run", write("third.py", workflow+"third(n: int): return n // 3\n"), "1", "2"}); code == 0 || !strings.Contains(refusal.String(), "third takes one argument, and 2 were given") {
 		t.Errorf("status %d: %s", code, refusal.String())
 	}

@@ -57,7 +57,7 @@ func (s *Server) deployments(w http.ResponseWriter, r *http.Request) error {
 
 func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, hosts []CodeHost) client.Deployment {
 	now := d.Current()
-	doc := client.Deployment{Version: now.Number, Modules: orEmpty(d.Serves), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
+	doc := client.Deployment{Version: now.Number, Modules: orEmpty(d.Serves), TakenOver: len(d.Serves) < len(now.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
 	for _, version := range slices.Backward(d.Versions) {
 		entry := client.DeploymentVersion{Version: version.Number, Bundle: version.BlobKey, Size: version.Size, Modules: version.Modules,
 			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: client.OrNil(version.By), Executions: uses[version.Code]}

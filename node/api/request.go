@@ -29,7 +29,7 @@ type form struct {
 
 var (
 	moduleName = form{regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*$`), "the name of a module, as in an import statement"}
-	targetName = form{regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`), "the name of a function"}
+	targetName = form{regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_-]*$`), "a name of letters, digits, _ and -"}
 	// plainText is a key or name given by a client, longText something that may be longer.
 	plainText = form{regexp.MustCompile(`^[^\x00-\x1f\x7f]{1,200}$`), "a text without line breaks and other control characters"}
 	longText  = form{regexp.MustCompile(`^[^\x00-\x1f\x7f]+$`), plainText.words}

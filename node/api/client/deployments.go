@@ -64,10 +64,12 @@ func (c *Client) RemoveDeployment(ctx context.Context, workspace, name string) e
 
 // Deployment is code that the mesh carries to the nodes of a workspace.
 type Deployment struct {
-	Version  int                 `json:"version"`  // the current one, which new runs use
-	Modules  []string            `json:"modules"`  // that new runs take from it
-	Versions []DeploymentVersion `json:"versions"` // that are kept, the newest first
-	Script   bool                `json:"script"`   // it is a single file that was sent only to be run
+	Version int      `json:"version"` // the current one, which new runs use
+	Modules []string `json:"modules"` // that new runs take from it
+	// TakenOver says that new runs take a module of its current version from another deployment.
+	TakenOver bool                `json:"takenOver,omitempty"`
+	Versions  []DeploymentVersion `json:"versions"` // that are kept, the newest first
+	Script    bool                `json:"script"`   // it is a single file that was sent only to be run
 	// Nodes are those that serve the workspace and are alive, by name: "" if the node offers the current version, otherwise what holds it up.
 	Nodes map[string]string `json:"nodes"`
 	// Unmet says for targets of the current version what they need and no node has, a sentence each: their executions wait.

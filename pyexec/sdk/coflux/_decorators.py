@@ -52,6 +52,14 @@ def _bare(configured: Callable[O, Decorator]) -> Decorators[O]:
 
 _NO_CALLER = "same_node is for tasks: a workflow may be submitted, and then it has no caller on whose node it could run"
 
+# Options that people know from other engines.
+_ELSEWHERE = {
+    "retry_delay_seconds": "write retries=Retries(3, backoff=(10, 10))",
+    "log_prints": "leave it out, as all that is printed is in the log",
+    "cache_policy": "write cache=True, or cache=Cache(code=True) to forget results when the code changes",
+    "description": "write a docstring",
+}
+
 
 def _unknown(decorator: str, name: str, known: tuple[str, ...]) -> str:
     import difflib
@@ -59,6 +67,8 @@ def _unknown(decorator: str, name: str, known: tuple[str, ...]) -> str:
     text = f"{decorator}() got an unexpected keyword argument {name!r}"
     if name == "same_node":
         return _NO_CALLER
+    if name in _ELSEWHERE:
+        return f"{text}: {_ELSEWHERE[name]}"
     similar = difflib.get_close_matches(name, known, 1)
     return f"{text}: did you mean {similar[0]}?" if similar else text
 
@@ -170,7 +180,7 @@ def workflow(
 
     Write `@workflow`, or give options: `@workflow(durable=True)`. A call from a task or another workflow starts a run of its own.
 
-    name: what the workflow is called, if not as its function.
+    name: what the workflow is called, if not as its function. To be submitted, it needs a name of letters, digits, _ and -.
     wait: parameters whose executions must be over before the workflow starts; True means all of them.
     cache: use an earlier result of equal arguments, if it is at most this old; True means of any age.
     retries: how often the workflow is tried again, at once, after a failure; True means for ever, with pauses of 1 to 60 seconds.

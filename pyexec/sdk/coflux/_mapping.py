@@ -13,6 +13,7 @@ is kept in a checkpoint before it is used. Everything else follows from the item
 from __future__ import annotations
 
 import contextvars
+import sys
 import time
 from _queue import Empty, SimpleQueue
 from _thread import allocate_lock, start_new_thread
@@ -411,6 +412,15 @@ def check(target: Target[..., Any], chunksize: int | None) -> None:
     problem = "" if chunksize in (None, 1) else _batch.apart(target)
     if problem:
         raise ValueError(f"{target.name} cannot be called in batches, because {problem}. Leave chunksize out")
+
+
+def warn_of_rest(name: str, iterables: tuple[object, ...]) -> None:
+    """As with Python's own map, the shortest iterable ends it. That is seldom what somebody meant who has given lists or texts."""
+    lengths = [len(each) for each in iterables if isinstance(each, (list, tuple, str))]
+    if len(set(lengths)) > 1:
+        sizes = " and ".join(map(str, lengths))
+        text = f"{name}.map() was given {sizes} items, and leaves out those after {min(lengths)}. To give each call the same value, write itertools.repeat(value)"
+        print(text, file=sys.stderr)
 
 
 def _among(exc: Exception, part: _Part) -> Exception:

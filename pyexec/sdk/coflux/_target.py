@@ -172,6 +172,7 @@ class Target(Generic[P, T, C]):
         """
         from coflux import _mapping
 
+        _mapping.warn_of_rest(self.name, iterables)
         if _context.active():
             return _mapping.Mapping(self, iterables, chunksize, return_exceptions).results()
         _mapping.check(self, chunksize)

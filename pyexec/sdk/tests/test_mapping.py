@@ -1,5 +1,7 @@
 import _thread
+import contextlib
 import contextvars
+import io
 import itertools
 import json
 import os
@@ -384,6 +386,18 @@ class BatchTest(EngineTest):
                 each()
             draws.append(random.random())
         self.assertEqual(draws[0], draws[1])
+
+
+class UnequalLengths(unittest.TestCase):
+    def test_what_is_left_out_is_said(self):
+        @cf.task
+        def tag(number, region):
+            return f"{number}:{region}"
+
+        for regions, results, warned in (("eu", ["1:e", "2:u"], True), (itertools.repeat("eu"), ["1:eu", "2:eu", "3:eu"], False)):
+            with contextlib.redirect_stderr(io.StringIO()) as said:
+                self.assertEqual(tag.map([1, 2, 3], regions), results)
+            self.assertEqual("was given 3 and 2 items" in said.getvalue(), warned)
 
 
 if __name__ == "__main__":
