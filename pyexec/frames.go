@@ -88,8 +88,9 @@ func parse(params json.RawMessage, into any) error {
 
 func onResult(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
-		Result *Value `json:"result"`
-		Linger Millis `json:"linger_ms"` // ours: how long threads and exit handlers may go on
+		Result      *Value `json:"result"`
+		Linger      Millis `json:"linger_ms"` // ours: how long threads and exit handlers may go on
+		FailedItems int    `json:"failed_items"`
 		leftovers
 		ownFigures
 	}
@@ -98,7 +99,7 @@ func onResult(x *execution, _ int64, params json.RawMessage) error {
 		return nil
 	}
 	x.measure(p.usage())
-	x.deliver(Result{Value: p.Result, Release: x.exec.hold(p.Result), linger: p.Linger.Duration(), after: p.leftovers})
+	x.deliver(Result{Value: p.Result, FailedItems: p.FailedItems, Release: x.exec.hold(p.Result), linger: p.Linger.Duration(), after: p.leftovers})
 	return nil
 }
 

@@ -7,6 +7,8 @@ type Result struct {
 	Value   *Value
 	Error   *Error
 	Timeout bool
+	// FailedItems is how many calls of a batch have failed for good. Value has their errors.
+	FailedItems int
 	// Release says that the files of Value, and those of its fragments, were read. Until it is called they stay, even when
 	// the process is gone. Nil when there is nothing to release.
 	Release func()

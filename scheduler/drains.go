@@ -70,9 +70,9 @@ func (d *decision) machineNamed(text string) (string, error) {
 	return "", refuse(CodeNotFound, "there is no node or worker %q, only %s", text, strings.Join(slices.Compact(names), ", "))
 }
 
-// Busy counts the executions on the nodes and workers of a name that would hold up their stop. Durable executions that wait for others or for a person
+// Busy gives the executions on the nodes and workers of a name that would hold up their stop. Durable executions that wait for others or for a person
 // do not: they go on elsewhere.
-func (y *Why) Busy(name string) (n int) {
+func (y *Why) Busy(name string) (busy []*state.Execution) {
 	for s := range y.view.Sessions() {
 		if s.NodeName != name || s.State == state.SessionLost {
 			continue
@@ -86,10 +86,10 @@ func (y *Why) Busy(name string) (n int) {
 					continue
 				}
 			}
-			n++
+			busy = append(busy, e)
 		}
 	}
-	return n
+	return busy
 }
 
 // drainedFor is the drained session that takes an execution because no other can run it, and because it runs one of its callers, however far above. Unlike

@@ -67,7 +67,7 @@ func TestADrainedNodeFinishesItsRuns(t *testing.T) {
 		}
 		r.ok(valueOf("S1", first, "1"))
 		r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{second}})
-		if got := NewWhy(r.store.View()).Busy("S1"); (got == 0) != durable {
+		if got := len(NewWhy(r.store.View()).Busy("S1")); (got == 0) != durable {
 			t.Errorf("durable %v: it is busy with %d", durable, got)
 		}
 	}

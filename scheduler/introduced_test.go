@@ -13,10 +13,11 @@ import (
 
 // harmless are fields that older leaders may ignore, with what happens then.
 var harmless = map[string]string{
-	"look_for_alerts Faults": "there is no alert for them",
-	"submit_input FormerKey": "a question of the first format is asked again",
-	"report_result Used":     "what the execution has used is not known",
-	"end_lease Used":         "likewise",
+	"look_for_alerts Faults":    "there is no alert for them",
+	"submit_input FormerKey":    "a question of the first format is asked again",
+	"report_result Used":        "what the execution has used is not known",
+	"report_result FailedItems": "they are not shown",
+	"end_lease Used":            "what the execution has used is not known",
 }
 
 // testdata/fields.baseline has the fields of all requests that the baseline knows. A field that came later is in state.Introduced, or older

@@ -8,6 +8,8 @@ type ReportResult struct {
 	Result             state.Result
 	// Used is what it has used until then, nil if that is not known.
 	Used *state.Usage `codec:",omitempty"`
+	// FailedItems as in state.Execution.
+	FailedItems int `codec:",omitempty"`
 }
 
 func (r *ReportResult) session() *string { return &r.Session }
@@ -26,6 +28,10 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 		// not count.
 		d.finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
 		return Answer{}, nil
+	}
+	if r.FailedItems > 0 {
+		counted := *e
+		counted.FailedItems, e = r.FailedItems, &counted
 	}
 	result := r.Result
 	result.Link, result.Retry = "", 0 // only decided here

@@ -103,6 +103,7 @@ func costRows(doc client.Costs) [][]string {
 		add(cmp.Or(c.Name, "(none)"), c)
 	}
 	if len(doc.Rows)+doc.More > 1 {
+		doc.Total.CPUTrend, doc.Total.MemoryTrend = nil, nil // they would compare different things
 		add("(all)", doc.Total)
 	}
 	return rows

@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -40,6 +42,13 @@ func (o *nodesDrainOptions) run(ctx context.Context, a *app, args []string) erro
 		if !drained {
 			return fmt.Errorf("somebody has ended the drain of %s", name)
 		}
+		takesWork := func(n client.Node) bool {
+			_, drained := doc.Value.Drains[n.Name]
+			return n.State == "alive" && !drained
+		}
+		if said < 0 && !slices.ContainsFunc(doc.Value.Nodes, takesWork) {
+			a.say("all nodes are drained now: new runs wait, unless a worker takes them")
+		}
 		if drain.Busy != said {
 			a.note("%s takes no new work until 'coflux nodes back %s'. %s", printable(name), printable(name), busyText(drain))
 		}
@@ -61,7 +70,11 @@ func busyText(d client.Drain) string {
 	if d.Busy == 0 {
 		return "Nothing runs there."
 	}
-	return "It is still busy with " + count(d.Busy, "execution") + "."
+	text := "It is still busy with " + count(d.Busy, "execution")
+	if len(d.Runs) > 0 {
+		text += ", for example of " + strings.Join(d.Runs, ", ")
+	}
+	return text + "."
 }
 
 // nodesBackOptions end a drain.

@@ -77,6 +77,7 @@ func (t *tree) fold(name string, steps []*client.Step, depth int) {
 	if len(worst) > 0 {
 		l = append(l, span{red, "  " + resultNote(worst[0])})
 	}
+	l = append(l, failedItems(f.attempts...)...)
 	if used := usedText(f.attempts...); used != "" {
 		l = append(l, span{dim, "  " + used})
 	}
@@ -96,6 +97,20 @@ func (t *tree) fold(name string, steps []*client.Step, depth int) {
 	if len(calls) > 0 {
 		t.lines = append(t.lines, line{{plain, strings.Repeat("  ", depth) + "  "}, {dim, "failed: "}, {plain, strings.Join(calls, ", ")}})
 	}
+}
+
+// failedItems says how many calls have failed within batches, which are done all the same.
+func failedItems(attempts ...*client.Execution) line {
+	n := 0
+	for _, e := range attempts {
+		if e != nil {
+			n += e.FailedItems
+		}
+	}
+	if n == 0 {
+		return nil
+	}
+	return line{{red, "  " + count(n, "item") + " failed within batches, see the log"}}
 }
 
 // namedCalls is how many failed calls a line names, and argumentWidth how many characters of an argument it shows.

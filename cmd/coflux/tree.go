@@ -106,6 +106,7 @@ func (t *tree) stepLine(s *client.Step, depth int) line {
 	if before := retriesNote(s, attempt); before != "" {
 		l = append(l, span{dim, "  " + before})
 	}
+	l = append(l, failedItems(e)...)
 	if used := usedText(e); used != "" {
 		l = append(l, span{dim, "  " + used})
 	}

@@ -74,6 +74,8 @@ type Execution struct {
 	Used *Usage `codec:"~u,omitempty"`
 	// Expects is how many bytes of memory it is expected to use because an earlier attempt ran out of memory, 0 if none did.
 	Expects int64 `codec:"~x,omitempty"`
+	// FailedItems is how many calls of a batch have failed for good, although the batch has a value.
+	FailedItems int `codec:"~f,omitempty"`
 }
 
 // LeaseOver is the Lease of an execution of which nothing can be alive any more.

@@ -112,7 +112,7 @@ func laterRows() []Row {
 		&Setting{Name: "schema", Value: 2, Release: "0.1.0"},
 		&Drain{Name: "beta", At: 1, By: "ann"},
 		&Session{ID: "S8", State: SessionDraining, Drained: true},
-		&Execution{Run: "R5", Step: 1, Attempt: 2, Expects: 8 << 30, Used: &Usage{CPU: 1, Read: 2, Written: 300, Memory: 4 << 30, Exact: true, Of: 8 << 30, Starved: true}},
+		&Execution{Run: "R5", Step: 1, Attempt: 2, FailedItems: 2, Expects: 8 << 30, Used: &Usage{CPU: 1, Read: 2, Written: 300, Memory: 4 << 30, Exact: true, Of: 8 << 30, Starved: true}},
 		&Run{ID: "R6", Parent: "R5:2:1", FirstBy: "T1", FirstSchedule: "nightly"},
 		&Served{Workspace: "W2", Module: "m", Target: "t", At: 1, Peaks: []int64{1 << 30, 5}},
 		&Hold{Workspace: "W2", Execution: "R5:1:2", Session: "S8", Expects: 8 << 30},

@@ -11,7 +11,7 @@ import (
 
 // kept are fields on which no decision of an older version has to depend, because it keeps what it does not know.
 var kept = []string{"notices Trouble", "workspaces PausedAt", "workspaces PausedBy", "executions CreatedBy", "schedules PausedAt", "schedules PausedBy", "runs Labels",
-	"executions Used", "executions Expects", "served Peaks", "holds Expects", "runs FirstBy", "runs FirstSchedule"}
+	"executions Used", "executions Expects", "executions FailedItems", "served Peaks", "holds Expects", "runs FirstBy", "runs FirstSchedule"}
 
 // testdata/fields.baseline has the fields of all rows that the baseline knows. A field or table that came later is in Introduced, unless it is only
 // kept.

@@ -65,6 +65,7 @@ type execution struct {
 	unsaved         checkpointWrites        // that were not sent yet
 	saving          int                     // how many requests with others wait for an answer
 	used, told      *state.Usage            // the latest figures, and those that went with the result
+	failedItems     int                     // of a batch
 }
 
 var _ pyexec.Caller = (*execution)(nil)
@@ -266,6 +267,9 @@ func (e *execution) Result(r pyexec.Result) {
 		if result.Type == state.ResultTimeout {
 			result.Reason = fmt.Sprintf("%s took longer than its timeout of %s", e.assign.Target, time.Duration(e.assign.TimeoutMS)*time.Millisecond)
 		}
+		e.a.mu.Lock()
+		e.failedItems = r.FailedItems
+		e.a.mu.Unlock()
 		e.report(result)
 	})
 }
@@ -304,7 +308,7 @@ func (e *execution) report(result state.Result) {
 	e.saveLocked()
 	e.releaseSlotLocked()
 	e.boundLocked()
-	e.a.askLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.used}, e.resultAnswered)
+	e.a.askLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.used, FailedItems: e.failedItems}, e.resultAnswered)
 }
 
 // resultAnswered is called when the result is committed, or refused for good because the leader has decided otherwise.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -26,11 +27,21 @@ func (s *Server) drainNode(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+// namedRuns is how many runs a drain names.
+const namedRuns = 5
+
 // Drains describes what is drained, by name.
 func Drains(v *state.View) map[string]client.Drain {
 	all, why := map[string]client.Drain{}, scheduler.NewWhy(v)
 	for row := range v.Drains() {
-		all[row.Name] = client.Drain{At: row.At, By: row.By, Busy: why.Busy(row.Name)}
+		busy := why.Busy(row.Name)
+		d := client.Drain{At: row.At, By: row.By, Busy: len(busy)}
+		for _, e := range busy {
+			if len(d.Runs) < namedRuns && !slices.Contains(d.Runs, e.Run) {
+				d.Runs = append(d.Runs, e.Run)
+			}
+		}
+		all[row.Name] = d
 	}
 	for s := range v.Sessions() {
 		if d, ok := all[s.NodeName]; ok {

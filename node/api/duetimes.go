@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler/cron"
@@ -19,6 +20,7 @@ type aheadDoc struct {
 	From      int64               `json:"from"`
 	Until     int64               `json:"until"`
 	Schedules map[string]dueTimes `json:"schedules"` // by name; without those that are paused, or not due in this time
+	Runs      map[string]dueTimes `json:"runs"`      // that were submitted for a later time, by module/name
 }
 
 type dueTimes struct {
@@ -41,14 +43,29 @@ func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	now := reading.View.Time()
-	doc := aheadDoc{From: now, Until: now + hours*hour, Schedules: map[string]dueTimes{}}
+	doc := aheadDoc{From: now, Until: now + hours*hour, Schedules: map[string]dueTimes{}, Runs: map[string]dueTimes{}}
 	for row := range reading.View.Schedules(workspace) {
 		if due := dueUntil(row, doc.Until); len(due.Times) > 0 {
 			doc.Schedules[row.Name] = due
 		}
 	}
+	for e := range reading.View.Unfinished(workspace) {
+		if e.Step == 1 && e.Attempt == 1 && !e.Due && e.ExecuteAfter < doc.Until {
+			name := e.Module + "/" + e.Target
+			doc.Runs[name] = doc.Runs[name].with(e.ExecuteAfter)
+		}
+	}
 	writeJSON(w, http.StatusOK, doc)
 	return nil
+}
+
+// with adds a time, and keeps the earliest ones.
+func (d dueTimes) with(at int64) dueTimes {
+	i, _ := slices.BinarySearch(d.Times, at)
+	if d.Times = slices.Insert(d.Times, i, at); len(d.Times) > mostDue {
+		d.Times, d.More = d.Times[:mostDue], true
+	}
+	return d
 }
 
 func dueUntil(s *state.Schedule, until int64) (d dueTimes) {

@@ -52,8 +52,12 @@ func (s *Server) nodes(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	for name, d := range doc.Drains {
-		machine := slices.ContainsFunc(doc.Nodes, func(n client.Node) bool { return n.Name == name })
-		if !machine && (d.Project != sees.project || !sees.by.Sees(d.Project, d.Workspace)) { // a worker
+		switch {
+		case d.Project == sees.project && sees.by.Sees(d.Project, d.Workspace):
+		case slices.ContainsFunc(doc.Nodes, func(n client.Node) bool { return n.Name == name }):
+			d.Runs = nil
+			doc.Drains[name] = d
+		default: // a worker
 			delete(doc.Drains, name)
 		}
 	}

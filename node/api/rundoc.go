@@ -67,6 +67,8 @@ type executionDoc struct {
 	Files      string           `json:"files,omitempty"`
 	// Used is left out until its node has said it.
 	Used *client.Usage `json:"used,omitempty"`
+	// FailedItems is how many calls of a batch have failed for good. The log names them.
+	FailedItems int `json:"failedItems,omitempty"`
 }
 
 type resultDependency struct {
@@ -215,7 +217,7 @@ func newExecutionDoc(v *state.View, e *state.Execution) *executionDoc {
 		ExecutionID: e.ID().String(), WorkspaceID: e.Workspace, Node: nodeName(v, e.Node), SilentSince: silentSince(v, e), CreatedAt: e.CreatedAt, CreatedBy: newActor(v, e.CreatedBy),
 		ExecuteAfter: timeOrNil(e.ExecuteAfter), AssignedAt: timeOrNil(e.AssignedAt), CompletedAt: timeOrNil(e.CompletedAt),
 		Groups: map[string]*string{}, Assets: assetsOf(v, e.ID()), Dependencies: map[string]any{},
-		Children: []client.Child{}, Inputs: inputsOf(v, e.ID()), Result: newResultDoc(v, e.Result), Metrics: map[string]any{}, Used: usageOf(e),
+		Children: []client.Child{}, Inputs: inputsOf(v, e.ID()), Result: newResultDoc(v, e.Result), Metrics: map[string]any{}, Used: usageOf(e), FailedItems: e.FailedItems,
 	}
 	if by, version := v.DeployedAs(e.Workspace, e.Code); version != nil {
 		doc.Deployment = &client.Deployed{Name: by.Name, Version: version.Number, By: version.By, At: version.At}

@@ -75,9 +75,10 @@ type shortAttempt struct {
 	StartsAt    int64       `json:"startsAt,omitempty"`    // when its time comes, if it waits for that
 	SilentSince *int64      `json:"silentSince,omitempty"` // since when its node is out of contact
 	Error       *shortError `json:"error,omitempty"`
-	Reason      string      `json:"reason,omitempty"`    // why no node can take it, or why it has no result
-	Questions   []string    `json:"questions,omitempty"` // ids of the open inputs that it has asked for
-	By          string      `json:"by,omitempty"`        // who had the step run again
+	Reason      string      `json:"reason,omitempty"`      // why no node can take it, or why it has no result
+	Questions   []string    `json:"questions,omitempty"`   // ids of the open inputs that it has asked for
+	By          string      `json:"by,omitempty"`          // who had the step run again
+	FailedItems int         `json:"failedItems,omitempty"` // calls of a batch that have failed for good
 	// Answered are its questions that people have answered or dismissed.
 	Answered []answeredInput `json:"answered,omitempty"`
 
@@ -238,7 +239,7 @@ func newShortStep(v *state.View, run seenRun, s *state.Step, why reasons) shortS
 }
 
 func newShortAttempt(v *state.View, e *state.Execution, why reasons) shortAttempt {
-	doc := shortAttempt{Number: e.Attempt, CreatedAt: e.CreatedAt, AssignedAt: e.AssignedAt, CompletedAt: e.CompletedAt, StartsAt: startsAt(e), SilentSince: silentSince(v, e),
+	doc := shortAttempt{Number: e.Attempt, FailedItems: e.FailedItems, CreatedAt: e.CreatedAt, AssignedAt: e.AssignedAt, CompletedAt: e.CompletedAt, StartsAt: startsAt(e), SilentSince: silentSince(v, e),
 		Reason: why.of(e), Assets: assetsOf(v, e.ID()), By: archive.Creator(v, e.CreatedBy), Answered: answeredOf(v, e.ID())}
 	if node := nodeName(v, e.Node); node != nil {
 		doc.Node = *node

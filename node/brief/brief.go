@@ -84,8 +84,8 @@ func Label(arguments []state.Value) string {
 	return strings.Join(texts, ", ")
 }
 
-// naming are the fields that say best which record is meant, the best first. Each finds the field with its value in the text of a dict or an object.
-var naming = []*regexp.Regexp{field(`name`), field(`title`), field(`id`), field(`path|file|url|key`), field(`\w+_(?:name|id)`)}
+// naming are the fields that say best which record is meant, the best first, and in the end any. Each finds the field with its value in the text of a dict or an object.
+var naming = []*regexp.Regexp{field(`name`), field(`title`), field(`id`), field(`number|code|path|file|url|key`), field(`\w+_(?:name|id|number)`), field(`\w+`)}
 
 func field(names string) *regexp.Regexp {
 	return regexp.MustCompile(`(?:^\{|^\w+\(|, )((?:"(?:` + names + `)": |(?:` + names + `)=)(?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[\w.-]+))(?:, |[})]$)`)

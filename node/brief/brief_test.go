@@ -56,7 +56,7 @@ func TestLongRecordsAreCalledAfterTheirName(t *testing.T) {
 		`{"type":"dict","items":[` + long + `,"order_id",7]}`:                            `"order_id": 7, …`,
 		`{"type":"dict","items":["name","Ann","age",7]}`:                                 `{"name": "Ann", "age": 7}`,
 		`{"type":"ref","index":0,"text":"Store(region='north-west', id=19, open=True)"}`: `id=19, …`,
-		`{"type":"dict","items":["filename","a",` + long + `]}`:                          `{"filename…` + strings.Repeat("x", 28) + `…`,
+		`{"type":"dict","items":["filename","a",` + long + `]}`:                          `"filename": "a", …`,
 	} {
 		if got := Label([]state.Value{{Data: []byte(data)}}); got != want {
 			t.Errorf("%s: %s, not %s", data, got, want)

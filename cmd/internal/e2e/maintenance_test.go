@@ -24,7 +24,7 @@ func TestMaintenance(t *testing.T) {
 	m.ready()
 	n.said("alive, drained", "nodes")
 	n.said("are drained: 'coflux nodes back "+n.name+"'", "why", run)
-	press("Back")
+	press("Back to work")
 	if got := m.value(n, run); got != "1" {
 		t.Errorf("the run gave %s", got)
 	}

@@ -114,7 +114,10 @@ func TestRunPage(t *testing.T) {
 	n.start()
 	m.ready()
 	page.is("null", `String(document.getElementById("notice"))`)
-	page.eval(`[...document.querySelectorAll("button")].find((b) => b.textContent === "Retry").click()`)
+	page.eval(`window.confirm = (text) => { window.asked = text; return true; }; [...document.querySelectorAll("button")].find((b) => b.textContent === "Retry").click()`)
+	page.is("true", `/steps that succeeded will run once more/.test(window.asked)`)
+	page.shows(", again ")
+	page.is("false", `document.querySelector(".facts").textContent.includes("undefined")`)
 	page.press("Home")
 	page.shows("#2")
 	if len(page.mistakes) > 0 {

@@ -15,8 +15,8 @@ import (
 // project is what pyproject.toml says about the package.
 type project struct {
 	Name, Version, Description, Readme, License string
-	Python                             string `toml:"requires-python"`
-	URLs                               struct{ Source string }
+	Python                                      string `toml:"requires-python"`
+	URLs                                        struct{ Source string }
 }
 
 func readProject() (project, error) {

@@ -46,6 +46,8 @@ type Drain struct {
 	By string `json:"by,omitempty"`
 	// Busy is how many executions still run there. Durable ones that only wait do not count, because they go on elsewhere when the node stops.
 	Busy int `json:"busy"`
+	// Runs are the ids of up to five runs to which these belong, if the caller may see them.
+	Runs []string `json:"runs,omitempty"`
 	// Project and Workspace are those that it serves.
 	Project   string `json:"-"`
 	Workspace string `json:"-"`

@@ -68,8 +68,9 @@ type Execution struct {
 	Dependencies map[string]Dependency       `json:"dependencies"` // what it waits for, by id
 	Metrics      map[string]MetricDefinition `json:"metrics"`
 	// Reason says why no node could take it, or the execution that it waits for, however many slots were free.
-	Reason string `json:"reason"`
-	Used   *Usage `json:"used"` // nil until its node has said it
+	Reason      string `json:"reason"`
+	Used        *Usage `json:"used"`        // nil until its node has said it
+	FailedItems int    `json:"failedItems"` // calls of a batch
 }
 
 // Dependency is something that an execution waits for, or has waited for. Status is that of an input: nil while it is open.

@@ -164,6 +164,10 @@ class _Calls:
             return self._serialize()
 
     def _serialize(self) -> dict[str, object]:
+        retried = self._target.options.retries is not None  # then a step of its own says what becomes of the item
+        self._context.failed_items = sum(
+            failure["status"] != "alone" and (not retried or failure["error"].get("retryable") is False) for failure in self._failures.values()
+        )
         found = {"results": self._results, "failures": self._failures, "seconds": round(time.monotonic() - self.began, 6)}
         return self._context.serialize(found, f"{self._target.name}() returned")
 

@@ -79,6 +79,7 @@ class Context:
         self.together = False  # the process makes several calls, one after the other (_batch)
         self.memo = False  # equal calls share one result, if they do not say otherwise
         self.has_failed = False  # one of several calls has
+        self.failed_items = 0  # of a batch, for people: its result has their errors
         self.maps = 0  # calls of map that may make batches
         self.explain: Callable[[BaseException | None], None] = lambda exc: None  # logs what helps with an error, or with files that were not found
         self.metrics: Any = None  # what _metrics remembers of this execution
@@ -236,6 +237,8 @@ class Context:
     def end(self, method: str, params: dict[str, object], linger: float) -> None:
         """Sends the final message."""
         self.over, self.linger = True, linger
+        if self.failed_items:
+            params["failed_items"] = self.failed_items
         self.notify(method, {**params, "linger_ms": int(linger * 1000)})
 
     def notify(self, method: str, params: dict[str, object]) -> None:

@@ -12,7 +12,7 @@ const TIME = new Intl.DateTimeFormat([], { hour: "2-digit", minute: "2-digit", h
 export function Ahead({ workspace }) {
   const [all, setAll] = useState(false);
   const doc = useLive(`/api/due_times?${new URLSearchParams({ workspaceId: workspace, hours: 24 })}`, 30_000).value;
-  const rows = Object.entries(doc?.schedules ?? {}).sort(([, a], [, b]) => a.times[0] - b.times[0]);
+  const rows = [...Object.entries(doc?.schedules ?? {}), ...Object.entries(doc?.runs ?? {}).map(([name, planned]) => [`${name} (once)`, planned])].sort(([, a], [, b]) => a.times[0] - b.times[0]);
   if (rows.length === 0) return null;
   const share = (at) => `${(100 * (at - doc.from)) / (doc.until - doc.from)}%`;
   const first = new Date(doc.from).setMinutes(60, 0, 0);

@@ -39,9 +39,9 @@ function Row({ row: r, name, total }) {
   return html`<tr><th scope="row">${name}${r.outOfMemory > 0 && html` <span class="bad">${r.outOfMemory} out of memory</span>`}</th>
     <td>${r.runs.toLocaleString("en")}</td>
     <td>${duration(r.cpuMs)}</td><td>${total && `${share} %`}</td>
-    <td>${duration(r.cpuMsMedian)}<${Trend} percent=${r.cpuTrend} /></td>
+    <td>${duration(r.cpuMsMedian)}<${Trend} percent=${total && r.cpuTrend} /></td>
     <td><${Bars} values=${r.cpuMsOverTime} name="Processor time" text=${duration} /></td>
-    <td>${r.memoryMedian > 0 && bytes(r.memoryMedian)}<${Trend} percent=${r.memoryTrend} /></td>
+    <td>${r.memoryMedian > 0 && bytes(r.memoryMedian)}<${Trend} percent=${total && r.memoryTrend} /></td>
     <td title=${r.exact ? null : "at least"}>${r.memoryHighest > 0 && `${r.exact ? "" : "≥ "}${bytes(r.memoryHighest)}`}</td>
     <td><${Bars} values=${r.memoryOverTime} name="Memory" text=${bytes} /></td>
     <td>${bytes(r.readBytes)}</td><td>${bytes(r.writtenBytes)}</td></tr>`;

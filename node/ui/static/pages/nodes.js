@@ -120,9 +120,9 @@ function Drain({ name, drain }) {
   const lack = useLack("operate");
   const change = () => post("/api/drain_node", { node: name, back: Boolean(drain) }).then(() => setProblem(""), (error) => setProblem(sentence(error)));
   const said = drain && `Drained${drain.by ? ` by ${drain.by}` : ""} ${duration(Math.max(0, now.value - drain.at))} ago: it takes no new work. ${drain.busy ? `It is still busy with ${count(drain.busy, "execution")}.` : "Nothing runs there."}`;
-  return html`${said && html`<p class="wait">${said}</p>`}
-    <p><button disabled=${lack !== ""} aria-label=${drain ? `Back: ${name} takes work again` : `Drain ${name}`} onClick=${change}
-      title=${lack || `coflux nodes ${drain ? "back" : "drain"} ${name}`}>${drain ? "Back" : "Drain"}</button></p>
+  return html`${said && html`<p class="wait">${said}${(drain.runs ?? []).map((id) => html` <a key=${id} href=${href("run", [id])}>${id}</a>`)}</p>`}
+    <p><button disabled=${lack !== ""} aria-label=${drain ? `Back to work: ${name}` : `Drain ${name}`} onClick=${change}
+      title=${lack || `coflux nodes ${drain ? "back" : "drain"} ${name}`}>${drain ? "Back to work" : "Drain"}</button></p>
     ${problem && html`<p class="problem" role="alert">${problem}</p>`}`;
 }
 

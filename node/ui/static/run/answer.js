@@ -22,7 +22,7 @@ function Main({ workspace, run, model, root, choose }) {
   const step = model.root;
   if (!step.over && model.complete && !model.summary.moves && !step.last.startsAt) return html`<${Stuck} workspace=${workspace} run=${run} model=${model} choose=${choose} />`;
   const cause = model.cause;
-  if (cause) return html`<${Cause} workspace=${workspace} run=${run} ...${cause} choose=${choose} />`;
+  if (cause) return html`<${Cause} workspace=${workspace} run=${run} ...${cause} model=${model} choose=${choose} />`;
   if (!step.over || !root) return null;
   return html`<${Result} workspace=${workspace} last=${Object.values(root.executions).at(-1)} />`;
 }
@@ -49,15 +49,20 @@ function Answered({ all }) {
     ${all.length > LISTED && html`<p class="quiet">and ${count(all.length - LISTED, "earlier answer")}</p>`}</div>`;
 }
 
-function Cause({ workspace, run, step, like, same, all, choose }) {
+function Cause({ workspace, run, step, like, same, all, model, choose }) {
   const { error, reason, status } = step.last;
   const frame = error?.frame;
   const cancelled = status === "cancelled" && /^cancelled/.test(reason ?? "") ? reason : "";
   const title = error ? errorText(error) : cancelled ? `C${cancelled.slice(1)}` : status === "cancelled" ? "Cancelled" : `${step.name} has no result`;
-  const where = same > 1 ? `The same error in ${same} of ${count(all, `${step.name} step`)}, first in ${step.call}` : step.number === 1 ? "In the workflow itself" : `In ${step.call}, step ${step.number}`;
+  const others = step.number === 1 ? [...model.steps.values()].slice(1) : [];
+  const inBatches = others.reduce((n, s) => n + s.failedItems, 0);
+  const mended = others.filter((s) => s.state === "completed" && s.attempts.length > 1 && s.last.createdAt > step.to).length;
+  const where = inBatches > 0 ? `${count(inBatches, "item")} of a map failed within batches. The log names each of them.` : mended > 0 ? "Before steps were run again" : same > 1 ? `The same error in ${same} of ${count(all, `${step.name} step`)}, first in ${step.call}` : step.number === 1 ? "In the workflow itself" : `In ${step.call}, step ${step.number}`;
   return html`<div class=${`answer ${status}`}><div>
       <h2>${title}</h2>
       ${error ? html`<p class="quiet">${where}</p>` : html`<p>${cancelled ? clock(step.to) : reason}</p>`}
+      ${mended > 0 && html`<p><span class="good">${count(mended, "step")} succeeded since.</span> The workflow had ended by then, so the run stays failed.
+        ${model.facts.resumes ? " Retry from failure completes it." : " Retry would run all of its steps again."}</p>`}
       ${frame && html`<pre title=${frame.file}><span class="quiet">${shortFile(frame.file)}:${frame.line}</span>  ${frame.code}</pre>`}
     </div>
     <span class="buttons">${same > 1 && html`<${Again} workspace=${workspace} run=${run} steps=${like} />`}${error && html`<button onClick=${() => choose(step)}>Show the step</button>`}</span>

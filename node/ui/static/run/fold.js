@@ -28,6 +28,7 @@ export class Fold {
     for (const s of this.steps) s.differs = same ? `…, ${s.given.slice(same)}` : s.given;
     this.counts = counts;
     this.retried = retried;
+    this.failedItems = this.steps.reduce((n, s) => n + s.failedItems, 0);
     this.state = ["waiting", "failed", "abandoned", "running", "queued", "cancelled"].find((state) => counts[state]) ?? "completed";
     this.from = Math.min(...this.steps.filter((s) => s.from).map((s) => s.from));
     if (!Number.isFinite(this.from)) this.from = 0;

@@ -44,12 +44,12 @@ export function Head({ workspace, run, model, version, root, failures }) {
       ${parent && html` · called by <a href=${href("run", [parent.executionId.split(":")[0]])}>${parent.target}</a>`}</p>
     <h1><i class=${`state ${step.state}`}></i><b>${step.name}</b>${root && html`<span class="given" title=${given}>(${given})</span>`}<code>${run}</code></h1>
     <p class="facts"><${Standing} model=${model} version=${version} />
-      <span>started ${clock(createdAt)}${(createdBy?.name ?? schedule) && ` by ${createdBy?.name ?? `schedule ${schedule}`}`}${step.rerunAt && `, again ${clock(step.rerunAt)}${step.rerunBy && ` by ${step.rerunBy}`}`}</span>
+      <span>started ${clock(createdAt)}${(createdBy?.name ?? schedule) && ` by ${createdBy?.name ?? `schedule ${schedule}`}`}${step.rerunAt && `, again ${clock(step.rerunAt)}${step.rerunBy ? ` by ${step.rerunBy}` : ""}`}</span>
       <span>${model.complete ? count(model.steps.size, "step") : "loading steps…"}</span>${nodes.size > 0 && html`<span title=${[...nodes].sort().join(", ")}>${nodes.size === 1 ? `on ${[...nodes][0]}` : count(nodes.size, "node")}</span>`}
       <${Code} root=${root} />
       ${priority !== undefined && html`<span title="From 0 to 9. Runs with a higher one start first; the normal one is 5">priority ${priority}</span>`}
       ${Object.entries(labels ?? {}).map((pair) => pair.join("=")).map((label) => html`<a key=${label} href=${href("runs", [], { q: withFact("", "label", label) })}>${label}</a>`)}
-      ${counts.failed > 0 && model.steps.size > 1 && html`<button class="link bad" aria-pressed=${model.failures} title="Shows the steps that have failed, or all" onClick=${failures}>${counts.failed.toLocaleString("en")} failed</button>`}
+      ${(counts.failed > 0 || model.failures) && model.steps.size > 1 && html`<button class="link bad" aria-pressed=${model.failures} title="Shows the steps that have failed, or all" onClick=${failures}>${counts.failed > 0 ? `${counts.failed.toLocaleString("en")} failed` : "Show all steps"}</button>`}
       ${["running", "queued"].map((s) => counts[s] > 0 && model.steps.size > 1 && html`<span key=${s}>${counts[s].toLocaleString("en")} ${s}</span>`)}
       ${retried > 0 && html`<span>${retried} retried</span>`}</p>
     <${Actions} workspace=${workspace} run=${run} model=${model} version=${version} />
@@ -68,8 +68,12 @@ function Actions({ workspace, run, model }) {
     setBusy(false);
   };
   const cancel = act(() => later(`Cancels ${step.name}`, () => post("/api/cancel_execution", { workspaceId: workspace, executionId: `${run}:1:${step.last.number}` })));
-  const retry = act(() => insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run}:1` }));
   const resumes = model.facts.resumes && step.state !== "completed";
+  const retry = act(async () => {
+    const twice = resumes ? 0 : model.summary.counts.completed ?? 0;
+    if (twice > 0 && !confirm(`The workflow begins anew, so ${count(twice, "step")} that succeeded will run once more. Go on?`)) return;
+    await insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run}:1` });
+  });
   const off = busy || lack !== "";
   return html`<div class="actions">
     ${!step.over && html`<button disabled=${off} title=${lack} onClick=${cancel}>Cancel</button>`}

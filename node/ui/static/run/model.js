@@ -22,6 +22,7 @@ class Step {
     if (this.questions.length > 0) this.state = "waiting";
     this.from = attempts.find((a) => a.assignedAt)?.assignedAt ?? 0;
     this.to = last.completedAt ?? 0; // 0 while it goes on
+    this.failedItems = last.failedItems ?? 0; // of a batch, which is completed all the same
     this.retried = attempts.some((a) => a !== last && (a.status === "failed" || a.status === "abandoned"));
   }
 
@@ -151,7 +152,7 @@ export class Model {
   /** The visible rows: { item, depth, open }, where open is undefined if there is nothing to unfold. */
   rows() {
     if (this.#rows) return this.#rows;
-    if (this.#failures) return this.#rows = [...this.steps.values()].filter((s) => bad(s) && !s.children.some(bad)).map((item) => ({ item, depth: 0 }));
+    if (this.#failures) return this.#rows = [...this.steps.values()].filter((s) => s.failedItems > 0 || (bad(s) && !s.children.some(bad))).map((item) => ({ item, depth: 0 }));
     const rows = [];
     const waiting = this.root ? [{ item: this.root, depth: 0 }] : [];
     while (waiting.length > 0) { // without recursion: calls may be nested deeply

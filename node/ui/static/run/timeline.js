@@ -1,7 +1,7 @@
 // The timeline: rows of a pool with one canvas behind them, drawn at most once per frame.
 
 import { now } from "../connection.js";
-import { duration, visible } from "../text.js";
+import { count, duration, visible } from "../text.js";
 import { html, useEffect, useLayoutEffect, useRef } from "../view.js";
 import { chart, span, ticks } from "./chart.js";
 import { times } from "./model.js";
@@ -101,7 +101,7 @@ class View {
     put(state, "title", item.state);
     put(name, "textContent", visible(item.name));
     put(note, "textContent", remark(item));
-    put(note, "className", `note ${item.counts?.failed || item.counts?.abandoned ? "bad" : ""}`);
+    put(note, "className", `note ${item.counts?.failed || item.counts?.abandoned || item.failedItems ? "bad" : ""}`);
     const ms = this.model.took(item, now.peek());
     const slow = this.model.slowness(item, ms);
     put(took, "textContent", item.from ? duration(ms) : "");
@@ -143,12 +143,13 @@ class View {
 
 /** What is said beside a name. */
 function remark(item) {
+  const inBatches = item.failedItems > 0 && `${count(item.failedItems, "item")} failed`;
   if (!item.steps) {
     if (item.last.silentSince) return `out of contact since ${new Date(item.last.silentSince).toLocaleTimeString([], { hour12: false })}`;
     if (item.state === "queued" && item.last.reason) return item.last.reason;
-    return [item.given && visible(item.differs ?? item.given), item.items && times([item]), (item.retried || item.last.by) && `attempt ${item.attempts.length}`].filter(Boolean).join(" · ");
+    return [item.given && visible(item.differs ?? item.given), item.items && times([item]), inBatches, (item.retried || item.last.by) && `attempt ${item.attempts.length}`].filter(Boolean).join(" · ");
   }
   const { counts, retried } = item;
   const parts = ["waiting", "failed", "abandoned", "cancelled", "running", "queued"].filter((s) => counts[s]).map((s) => `${counts[s]} ${s}`);
-  return [times(item.steps), ...parts, retried > 0 && `${retried} retried`].filter(Boolean).join(" · ");
+  return [times(item.steps), inBatches, ...parts, retried > 0 && `${retried} retried`].filter(Boolean).join(" · ");
 }
