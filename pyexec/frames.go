@@ -2,12 +2,14 @@ package pyexec
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
@@ -330,9 +332,9 @@ func wireOutcome(o *Outcome) outcomeWire {
 	return w
 }
 
-// explainMemoryError gives a MemoryError a message, because Python gives it none.
+// explainMemoryError names the limit in a MemoryError, also in that of NumPy. Python's own has no message at all.
 func explainMemoryError(e *Error, l confine.Limits) {
-	if e.Type == "builtins.MemoryError" && e.Message == "" && l.Memory > 0 {
-		e.Message = fmt.Sprintf("no more memory: the limit is %d MiB", l.Memory>>20)
+	if strings.HasSuffix(e.Type, "MemoryError") && l.Memory > 0 {
+		e.Message = fmt.Sprintf("%s: the limit is %d MiB", cmp.Or(e.Message, "no more memory"), l.Memory>>20)
 	}
 }

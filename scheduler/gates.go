@@ -140,7 +140,7 @@ func (p *placer) add(c state.Class, fit []*candidate) {
 				if !awaited(e.Run) {
 					continue
 				}
-				if to, _ := p.choose(fit, demandOf(p.view, e, *p.target(e))); to != nil && !yield(e) {
+				if to, _ := p.choose(fit, demandOf(p.view, e, *p.target(e)), true); to != nil && !yield(e) {
 					return
 				}
 			}

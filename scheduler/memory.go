@@ -75,7 +75,7 @@ func (y *Why) shortOfMemory(e *state.Execution) (reason string, holds func(*stat
 	case bytes == e.Expects:
 		reason = "an earlier attempt ran out of memory, so it is expected to need " + state.SizeText(bytes)
 	default:
-		reason = "it has needed " + state.SizeText(bytes) + " of memory before"
+		reason = "calls of this " + string(e.Type) + " have needed " + state.SizeText(bytes) + " of memory before"
 	}
 	switch {
 	case len(large) == 0:
@@ -90,7 +90,7 @@ func (y *Why) shortOfMemory(e *state.Execution) (reason string, holds func(*stat
 		if other := y.stock.keptFrom(s, m); other != nil && held+bytes <= fillable(s) {
 			return fmt.Sprintf("%s, and %s keeps its memory for %s, which has waited long for it", reason, s.NodeName, other.ID().StepID()), nil
 		}
-		parts = append(parts, fmt.Sprintf("%s of %s on %s", state.SizeText(held), state.SizeText(s.Resources[state.ResourceMemory]/state.One), s.NodeName))
+		parts = append(parts, fmt.Sprintf("%s of the %s that tasks may fill on %s", state.SizeText(held), state.SizeText(fillable(s)), s.NodeName))
 	}
 	if more := len(large) - len(parts); more > 0 {
 		parts = append(parts, fmt.Sprintf("too much on %d more", more))

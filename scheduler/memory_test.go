@@ -65,7 +65,7 @@ func TestExpectedMemory(t *testing.T) {
 		"nothing is known":          {begin: 5},
 		"once says nothing":         {before: repeat(1, 3*gib), begin: 5},
 		"what fits runs at once":    {before: repeat(2, gib), begin: 5},
-		"two fit":                   {before: []int64{3 * gib, gib}, begin: 2, why: "it has needed 3 GiB of memory before. Others are expected to use 6 GiB of 8 GiB on S1"},
+		"two fit":                   {before: []int64{3 * gib, gib}, begin: 2, why: "calls of this task have needed 3 GiB of memory before. Others are expected to use 6 GiB of the 7.2 GiB that tasks may fill on S1"},
 		"a tenth stays free":        {before: repeat(2, 4*gib), begin: 1},
 		"too large runs alone":      {before: repeat(2, 11*gib), begin: 1, why: "no node has so much to spare, so it will run alone"},
 		"one exception of many":     {before: repeat(9, gib, 7*gib), begin: 5},
@@ -126,7 +126,7 @@ func TestACallerDoesNotHoldUpItsCalls(t *testing.T) {
 	}
 	r.ends(first, 5*gib)
 	r.ends(second, 5*gib)
-	if got := r.where(other); !strings.Contains(got, "it has needed 5 GiB") {
+	if got := r.where(other); !strings.Contains(got, "have needed 5 GiB") {
 		t.Errorf("the next run: %s", got)
 	}
 	r.ends(root, 5*gib)
@@ -265,5 +265,29 @@ func TestExpectedMemoryBesideAGPU(t *testing.T) {
 			t.Fatal(got)
 		}
 		r.ends(id, 8*gib-1)
+	}
+}
+
+// Callers do not pile up: the call for which one waits comes before the next caller, whether it fits beside it or not.
+func TestCallsComeBeforeMoreCallers(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int64{2 * gib, 4 * gib} {
+		r := newRig(t)
+		r.machine("S1", 8, nil)
+		r.ok(&UpdateSession{Session: "S1", Targets: append(r.store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "inner", Type: state.TypeTask})})
+		r.soft.Sessions["S1"].Serves[state.Class{Workspace: r.workspace(), Module: "m", Target: "inner", Type: state.TypeTask}] = true
+		_, next := r.hungry(5 * gib)
+		inner := func(c *SubmitStep) { c.Target = "inner" }
+		r.ends(next(inner), size)
+		r.ends(next(inner), size)
+		callers := []string{next(), next(), next()}
+		r.now++
+		below := call("S1", callers[0], 1)
+		inner(below)
+		id := r.ok(below).ExecutionID
+		r.drain()
+		if got := r.begun(callers); len(got) != 1 || r.where(id) != "S1" {
+			t.Errorf("calls of %d GiB: begun are %v, and the call: %s", size/gib, got, r.where(id))
+		}
 	}
 }

@@ -122,7 +122,8 @@ type placer struct {
 	limits     *Limits
 	stock      *rooms // nil until something needs a resource or is expected to use much memory
 	heads      queueHeap
-	more       bool // something was left for the next batch
+	left       []unplaced // the first of each kind
+	more       bool       // something was left for the next batch
 	// gates are changes of those that were looked at. gated says that more of them may open once something was placed.
 	gates []func(*decision) error
 	gated bool
@@ -271,8 +272,8 @@ func (p *placer) next() (m move, ok bool) {
 		var a *candidate
 		short := slices.Contains(h.short, wants.appetite)
 		if !short {
-			if a, short = p.choose(h.fit, wants); short {
-				h.short = append(h.short, wants.appetite)
+			if a, short = p.choose(h.fit, wants, false); short {
+				h.short, p.left = append(h.short, wants.appetite), append(p.left, unplaced{wants, h.fit})
 			}
 		}
 		// Behind a root that is held back by the cap stand only roots: tiers are the first order of a queue. Behind one that is short of memory, there
@@ -298,27 +299,57 @@ func (p *placer) next() (m move, ok bool) {
 		if passed || !p.alone(e) {
 			continue
 		}
-		m = move{execution: e, to: a, names: p.limits.Of(e)}
-		var given grant
-		if p.stock != nil {
-			given, _ = p.stock.room(a.session, a.needsOf(e))
-		}
-		if bytes, expected := wants.on(a.needsOf(e)); expected {
-			given.expects = bytes
-		}
-		m.hold = given.hold(e, a.session.ID, m.names)
-		if name := p.limits.behind(e.Workspace, m.names); name != "" {
-			m.gate = p.limits.gate(e.Class().Untagged(), name)
+		if m = p.moveOf(wants, a); m.gate != nil {
 			h.moved++
-		} else {
-			m.starts = p.limits.start(e.Workspace, m.names)
-			if e.Behind != "" {
-				m.served = p.limits.gate(e.Class().Untagged(), e.Behind)
-			}
 		}
 		return m, true
 	}
+	return p.nextBeyond()
+}
+
+// nextBeyond takes an execution that has to start beside others that wait, although there is no room. It comes after all that fit. The newest comes first,
+// because a caller is older than its calls: if callers came first, they would pile up.
+func (p *placer) nextBeyond() (m move, ok bool) {
+	slices.SortStableFunc(p.left, func(a, b unplaced) int {
+		return cmp.Or(cmp.Compare(waitsSince(b.Execution), waitsSince(a.Execution)), cmp.Compare(b.Step, a.Step))
+	})
+	for _, one := range p.left {
+		if a, _ := p.choose(one.fit, one.demand, true); a != nil && !p.limits.closed(one.Class()) && p.alone(one.Execution) {
+			p.left, p.more = nil, true // others may be next, on other nodes
+			p.serve(one.Execution)
+			return p.moveOf(one.demand, a), true
+		}
+	}
 	return move{}, false
+}
+
+// unplaced is an execution for which no agent had the memory.
+type unplaced struct {
+	demand
+	fit []*candidate
+}
+
+// moveOf gives an execution to an agent, unless the limit of a name is full.
+func (p *placer) moveOf(wants demand, a *candidate) move {
+	e := wants.Execution
+	m := move{execution: e, to: a, names: p.limits.Of(e)}
+	var given grant
+	if p.stock != nil {
+		given, _ = p.stock.room(a.session, a.needsOf(e))
+	}
+	if bytes, expected := wants.on(a.needsOf(e)); expected {
+		given.expects = bytes
+	}
+	m.hold = given.hold(e, a.session.ID, m.names)
+	if name := p.limits.behind(e.Workspace, m.names); name != "" {
+		m.gate = p.limits.gate(e.Class().Untagged(), name)
+		return m
+	}
+	m.starts = p.limits.start(e.Workspace, m.names)
+	if e.Behind != "" {
+		m.served = p.limits.gate(e.Class().Untagged(), e.Behind)
+	}
+	return m
 }
 
 // target is what is remembered of the target of an execution, as this batch has changed it.
@@ -369,8 +400,9 @@ func gone(v *state.View, soft Soft, e *state.Execution) bool {
 }
 
 // choose the least loaded agent of those that take the execution and have the resources for it. It prefers one that has the files of the run, then one of
-// another node than the attempt before it failed on; ties go by rendezvous hash, so that they spread. If there is none, it tells whether memory is the reason.
-func (p *placer) choose(among []*candidate, wants demand) (best *candidate, noMemory bool) {
+// another node than the attempt before it failed on; ties go by rendezvous hash, so that they spread. If there is none, it tells whether memory is the reason. With beside, it
+// may take one whose memory is held by executions that wait.
+func (p *placer) choose(among []*candidate, wants demand, beside bool) (best *candidate, noMemory bool) {
 	if wants.expected > 0 && p.stock == nil {
 		p.stock = newRooms(p.view, p.now)
 	}
@@ -405,7 +437,10 @@ func (p *placer) choose(among []*candidate, wants demand) (best *candidate, noMe
 	if best != nil || len(short) == 0 {
 		return best, false
 	}
-	last := p.stock.lastResort(wants)
+	last, shared := p.stock.lastResort(wants)
+	if shared && !beside {
+		return nil, true
+	}
 	if i := slices.IndexFunc(short, func(c *candidate) bool { return last != nil && c.session.ID == last.ID }); i >= 0 {
 		return short[i], false
 	}
@@ -435,6 +470,7 @@ func (p *placer) taken(m move) {
 	if p.stock != nil {
 		p.stock.take(m.hold)
 		p.stock.kept = nil // the overdue one may have started
+		clear(p.stock.waits)
 	}
 	for _, s := range m.starts {
 		p.limits.starts[nameOf{s.Workspace, s.Name}] = s

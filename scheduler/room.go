@@ -116,18 +116,18 @@ func (r *rooms) outlooks(m demand) (all []outlook) {
 // lastResort is the session on which an execution starts although no session has room for it, nil if it has to wait.
 //
 // An execution waits as long as there will be room somewhere. If there will be none, it goes to a session that comes closest, once the others that work there
-// have less than a tenth of the memory.
-func (r *rooms) lastResort(m demand) *state.Session {
+// have less than a tenth of the memory. shared says that executions which wait have memory there.
+func (r *rooms) lastResort(m demand) (s *state.Session, shared bool) {
 	all := r.outlooks(m)
 	if slices.ContainsFunc(all, func(o outlook) bool { return o.wants <= o.later }) {
-		return nil
+		return nil, false
 	}
 	for _, o := range closest(all) {
 		if !o.crowded && o.working <= fillable(o.session)/10 {
-			return o.session
+			return o.session, o.later < fillable(o.session)
 		}
 	}
-	return nil
+	return nil, false
 }
 
 // closest are the outlooks with the most memory. Equal machines differ a little in what they report.

@@ -254,7 +254,7 @@ func (y *Why) hasRoom(s *state.Session, e *state.Execution) bool {
 	if _, ok := y.stock.room(s, needs); !ok || y.stock.fits(s, needs, wants) {
 		return ok
 	}
-	last := y.stock.lastResort(wants)
+	last, _ := y.stock.lastResort(wants)
 	return last != nil && last.ID == s.ID
 }
 

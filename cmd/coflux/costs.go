@@ -21,8 +21,8 @@ const costsHelp = `Adds up the finished attempts of the runs of the last 30 days
   coflux costs --workflow report --by task
   coflux costs --by label:customer --csv > costs.csv
 
-A run: the median of a run. Memory: the median and the highest of the most that one attempt of a run had; ≥ means at least. A percentage says how
-the later half of the runs differs from the earlier half, if that is 10 % or more.`
+The memory of a run is the most that one of its attempts had, and ≥ means at least. A percentage says how the later half of the runs differs from
+the earlier half, if that is 10 % or more. A workflow that another one has called is a run of its own.`
 
 // costsOptions add up what runs have used.
 type costsOptions struct {
@@ -34,7 +34,7 @@ type costsOptions struct {
 
 func (o *costsOptions) AddFlags(f *pflag.FlagSet) {
 	o.runSelection.AddFlags(f)
-	f.StringVar(&o.by, "by", "", "have a row for each `KIND`: workflow, task, person, node, label, or label:NAME (default workflow, and task for one run)")
+	f.StringVar(&o.by, "by", "", "have a row for each `KIND`: workflow, task, run, person, node, label, or label:NAME (default workflow, and task for one run)")
 	f.BoolVar(&o.csv, "csv", false, "write a file for spreadsheets")
 	f.IntVar(&o.limit, "limit", 0, "show at most `N` rows (default 100, and all with --csv)")
 }
@@ -84,7 +84,7 @@ func (o *costsOptions) run(ctx context.Context, a *app, args []string) error {
 // costRows are the lines of the table, with its head and the total.
 func costRows(doc client.Costs) [][]string {
 	kind, _, _ := strings.Cut(doc.By, ":")
-	rows := [][]string{{strings.ToUpper(kind[:1]) + kind[1:], "Runs", "Processor", "Share", "A run", "Memory", "Highest", "Read", "Written"}}
+	rows := [][]string{{strings.ToUpper(kind[:1]) + kind[1:], "Runs", "Processor", "Share", "Median run", "Median memory", "Highest", "Read", "Written"}}
 	if doc.Total.OutOfMemory > 0 {
 		rows[0] = append(rows[0], "Out of memory")
 	}

@@ -352,7 +352,7 @@ type (
 	}
 	costsQuery struct {
 		WorkspaceID string `json:"workspaceId"`
-		By          string `json:"by,omitempty"`       // workflow, task, person, node, label, or label:NAME; workflow if not given
+		By          string `json:"by,omitempty"`       // workflow, task, run, person, node, label, or label:NAME; workflow if not given
 		RunID       string `json:"runId,omitempty"`    // only this run, whatever else selects runs
 		Since       int64  `json:"since,omitempty"`    // runs that were created then or later, ms; 30 days before until if not given
 		Until       int64  `json:"until,omitempty"`    // and earlier than this

@@ -70,5 +70,9 @@ func ResourcesOf(s *state.Session, stock scheduler.Stock) map[string]client.Reso
 			all[name] = client.ResourceUse{Has: float64(n) / state.One, Used: float64(stock.Used(s.ID, name)) / state.One}
 		}
 	}
+	if memory, has := all[state.ResourceMemory]; has {
+		memory.Used += float64(stock.Expected(s.ID))
+		all[state.ResourceMemory] = memory
+	}
 	return all
 }

@@ -26,6 +26,7 @@ type grouping func(*archive.Run, archive.Cost) []string
 var groupings = map[string]grouping{
 	"workflow": func(r *archive.Run, _ archive.Cost) []string { return []string{r.Module + "/" + r.Target} },
 	"task":     func(_ *archive.Run, c archive.Cost) []string { return []string{c.Task} },
+	"run":      func(r *archive.Run, _ archive.Cost) []string { return []string{r.Run} },
 	"node":     func(_ *archive.Run, c archive.Cost) []string { return []string{c.Node} },
 	"person":   func(r *archive.Run, _ archive.Cost) []string { return []string{r.Person} },
 	"label":    byLabel(""),
@@ -63,14 +64,14 @@ type row struct {
 
 type sample struct{ at, cpu, memory int64 }
 
-// NewSum begins a sum. by is workflow, task, person, label, label:NAME or node.
+// NewSum begins a sum. by is workflow, task, run, person, label, label:NAME or node.
 func NewSum(by string) (*Sum, error) {
 	names := groupings[by]
 	if label, ok := strings.CutPrefix(by, "label:"); ok && label != "" {
 		names = byLabel(label)
 	}
 	if names == nil {
-		return nil, fmt.Errorf("costs cannot be added up by %q: give workflow, task, person, node, label, or label:NAME for one label", by)
+		return nil, fmt.Errorf("costs cannot be added up by %q: give workflow, task, run, person, node, label, or label:NAME for one label", by)
 	}
 	return &Sum{by: by, names: names, rows: map[string]*row{}}, nil
 }

@@ -29,6 +29,8 @@ func TestItemsThatFailInBatches(t *testing.T) {
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
 	page.shows("2 items of a map failed within batches", "× 10 in 5 steps · 2 items failed")
 	n.said("2 items failed within batches", "runs", "inspect", run, "--no-wait")
+	page.eval(`window.confirm = (text) => { window.asked = text; return false; }; document.querySelector(".actions .primary").click()`)
+	page.is("true", `/5 steps that succeeded will run once more/.test(window.asked)`)
 	n.said("", "submit", "batched/inverses", "--delay", "3600", "--no-wait")
 	page.eval(`location.hash = "#/schedules"`)
 	page.shows("inverses (once)")

@@ -43,11 +43,11 @@ def outer(folder):
 `
 
 const asksForCosts = `
-import datetime, sys
+import sys
 import coflux
 
 client = coflux.Client(sys.argv[1])
-print([(c.name, c.attempts) for c in client.run(sys.argv[2]).costs() if c.memory_highest > 190 << 20], client.costs("node", since=datetime.timedelta(days=1))[0].runs)
+print([(c.name, c.attempts) for c in client.run(sys.argv[2]).costs() if c.memory_highest > 190 << 20], client.costs("node", since="1d")[0].runs)
 `
 
 // TestCosts: what tasks use is measured, shown everywhere, kept in the archive, and holds back what would not fit.

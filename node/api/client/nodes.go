@@ -107,7 +107,7 @@ type Node struct {
 	Hidden bool `json:"hidden,omitempty"`
 }
 
-// ResourceUse is how much there is of a resource, and how much of it executions have for themselves. Memory is in bytes.
+// ResourceUse is how much there is of a resource, and how much of it executions have for themselves. Memory is in bytes, and includes what they are expected to use.
 type ResourceUse struct {
 	Has  float64 `json:"has"`
 	Used float64 `json:"used"`

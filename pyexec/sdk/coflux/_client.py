@@ -167,11 +167,11 @@ class Client:
         """
         return Run(self, run_id)
 
-    def costs(self, by: str = "workflow", *, since: datetime.timedelta | datetime.date | None = None, workflow: str | None = None) -> list[_costs.Cost]:
+    def costs(self, by: str = "workflow", *, since: str | datetime.timedelta | datetime.date | None = None, workflow: str | None = None) -> list[_costs.Cost]:
         """What runs have used, those rows first that have the most processor time.
 
-        by: what a row is about: "workflow", "task", "person", "node", "label", or "label:NAME" for one label.
-        since: only runs that were started so long ago at most, or from then on. By default, those of 30 days.
+        by: what a row is about: "workflow", "task", "run", "person", "node", "label", or "label:NAME" for one label.
+        since: only runs that were started so long ago at most, as in "7d", or from then on. By default, those of 30 days.
         workflow: only runs of this one, by its name or as "module/name".
         """
         return _costs.ask(self, by, since=None if since is None else _costs.milliseconds(since), workflow=workflow)

@@ -7,6 +7,8 @@ import datetime
 import urllib.parse
 from typing import TYPE_CHECKING, Any
 
+from coflux import _options
+
 if TYPE_CHECKING:
     from coflux._client import Client
 
@@ -26,6 +28,7 @@ class Cost:
     memory_highest: the most that one attempt had.
     exact: whether memory_highest is exact. Otherwise the attempt had at least so much.
     memory_trend: by how many percent the later half of the runs had more memory than the earlier half; None for fewer than six runs.
+    memory_mib_seconds: the highest memory of each attempt times its duration, added up.
     read: what they have read.
     written: what they have written.
     """
@@ -39,6 +42,7 @@ class Cost:
     memory_highest: int
     exact: bool
     memory_trend: int | None
+    memory_mib_seconds: int
     read: int
     written: int
 
@@ -48,18 +52,20 @@ def ask(client: Client, by: str, **selection: Any) -> list[Cost]:
     return [
         Cost(
             row["name"], row["runs"], row["attempts"], row["outOfMemory"], row["cpuMs"] / 1000, row["memoryMedian"], row["memoryHighest"],
-            row["exact"], row["memoryTrend"], row["readBytes"], row["writtenBytes"],
+            row["exact"], row["memoryTrend"], row["memoryMiBSeconds"], row["readBytes"], row["writtenBytes"],
         )
         for row in client._ask("GET", f"/api/costs?{urllib.parse.urlencode(query)}")["rows"]
     ]  # fmt: skip
 
 
-def milliseconds(since: datetime.timedelta | datetime.date) -> int:
+def milliseconds(since: str | datetime.timedelta | datetime.date) -> int:
     """Since 1970. A date, or a time without a zone, is that of this machine."""
+    if isinstance(since, str):
+        since = datetime.timedelta(milliseconds=_options.milliseconds("since", since))
     if isinstance(since, datetime.timedelta):
         since = datetime.datetime.now(datetime.timezone.utc) - since
     if not isinstance(since, datetime.date):
-        raise TypeError(f"since must be a timedelta, a date or a datetime, not {since!r}")
+        raise TypeError(f"since must be a text such as '7d', a timedelta, a date or a datetime, not {since!r}")
     if not isinstance(since, datetime.datetime):
         since = datetime.datetime.combine(since, datetime.time())
     return max(1, int(since.timestamp() * 1000))
