@@ -42,8 +42,7 @@ def look(execution):
 // TestHugeValue passes a value between tasks of two nodes, which take little memory for it, and has it read when the node that made it
 // was killed. COFLUX_HUGE_MIB is its size.
 func TestHugeValue(t *testing.T) {
-	slow(t)
-	t.Parallel()
+	slow(t) // and alone: beside other meshes, Python gets too little time for so much memory
 	mib, err := strconv.Atoi(cmp.Or(os.Getenv("COFLUX_HUGE_MIB"), "200"))
 	if err != nil {
 		t.Fatal(err)
