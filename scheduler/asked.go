@@ -158,6 +158,8 @@ func concerns(v *state.View, r Request) (need string, where []place) {
 	switch q := r.(type) {
 	case *SubmitRun:
 		return RoleSubmit, of(q.Workspace)
+	case *KeepUpload:
+		return RoleSubmit, of(q.Workspace)
 	case *Cancel:
 		return RoleSubmit, of(q.Workspace) // an execution of another workspace is refused by the decision
 	case *RerunStep:

@@ -35,6 +35,18 @@ func (r *PersistAsset) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
+	a, err := d.putAsset(e.Workspace, r)
+	if err != nil {
+		return Answer{}, err
+	}
+	d.touch(a)
+	d.Put(&state.Persisted{Execution: e.ID().String(), Asset: a.ID, BlobKey: a.BlobKey})
+	ref := a.Reference()
+	return Answer{Asset: &ref}, nil
+}
+
+// putAsset gives the row of an asset, which exists for a workspace from now on.
+func (d *decision) putAsset(workspace string, r *PersistAsset) (*state.Asset, error) {
 	id, ok := AssetID(r.BlobKey)
 	text := len(r.Name)
 	if r.Entry != nil {
@@ -42,31 +54,28 @@ func (r *PersistAsset) decide(d *decision) (Answer, error) {
 	}
 	switch {
 	case !ok || r.Count < 1 || r.Size < 0 || (r.Entry != nil) != (r.Count == 1):
-		return Answer{}, refuse(CodeBadRequest, "%d files of %d bytes with the list %q are no asset", r.Count, r.Size, r.BlobKey)
+		return nil, refuse(CodeBadRequest, "%d files of %d bytes with the list %q are no asset", r.Count, r.Size, r.BlobKey)
 	case text > maxAssetText:
-		return Answer{}, refuse(CodeTooLarge, "the name of the asset, or the path and metadata of its file, have %d bytes: at most %d", text, maxAssetText)
+		return nil, refuse(CodeTooLarge, "the name of the asset, or the path and metadata of its file, have %d bytes: at most %d", text, maxAssetText)
 	}
 	a := d.Asset(id)
 	if a != nil && a.BlobKey != r.BlobKey {
-		return Answer{}, refuse(CodeBadRequest, "another asset has the id %s", id)
+		return nil, refuse(CodeBadRequest, "another asset has the id %s", id)
 	}
-	project := d.Project(e.Workspace)
+	project := d.Project(workspace)
 	if a == nil {
 		a = &state.Asset{ID: id, Name: r.Name, Count: r.Count, Size: r.Size, BlobKey: r.BlobKey, Entry: r.Entry, UsedAt: d.now, Projects: []string{project}}
 	}
-	if !a.In(project) || !slices.Contains(a.Workspaces, e.Workspace) {
+	if !a.In(project) || !slices.Contains(a.Workspaces, workspace) {
 		shared := *a
 		if !a.In(project) {
 			shared.Projects = with(a.Projects, project)
 		}
-		shared.Workspaces = with(a.Workspaces, e.Workspace)
+		shared.Workspaces = with(a.Workspaces, workspace)
 		a = &shared
 		d.Put(a)
 	}
-	d.touch(a)
-	d.Put(&state.Persisted{Execution: e.ID().String(), Asset: id, BlobKey: a.BlobKey})
-	ref := a.Reference()
-	return Answer{Asset: &ref}, nil
+	return a, nil
 }
 
 // with gives the list with a text, once.

@@ -90,6 +90,7 @@ var kinds = []struct {
 	{65, "merge_chunks", func() Request { return &MergeChunks{} }},             // chunks.go
 	{66, "label_run", func() Request { return &LabelRun{} }},                   // labels.go
 	{67, "drain_node", func() Request { return &DrainNode{} }},                 // drains.go
+	{85, "keep_upload", func() Request { return &KeepUpload{} }},               // uploads.go
 }
 
 // Name of a request, for logs.

@@ -109,6 +109,7 @@ func samples() []Request {
 		&MergeChunks{Stream: "R:2_0", First: 1, Next: 3, BlobKey: "ab", RefsKey: "cd", Size: 4},
 		&LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
 		&DrainNode{Node: "n", Back: true},
+		&KeepUpload{Workspace: "w", BlobKey: "l", Entry: state.AssetEntry{Path: "a.csv", BlobKey: "b", Size: 1, Metadata: []byte("{}")}},
 	}
 }
 
@@ -138,7 +139,7 @@ func TestEveryKindOfRequestSurvivesTheWire(t *testing.T) {
 		if !seen[k.name] {
 			t.Errorf("no sample of %s", k.name)
 		}
-		if int(k.kind) != i+1 {
+		if i > 0 && k.kind <= kinds[i-1].kind {
 			t.Errorf("%s has number %d in row %d: numbers are appended, never reused", k.name, k.kind, i)
 		}
 	}

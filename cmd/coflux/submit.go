@@ -20,7 +20,8 @@ const submitHelp = `
 An argument is JSON or plain text: Joe, 42, '{"a": 1}'. If the parameter is annotated as str, everything is text, even 42.
 A text with quotes of its own, '"42"', is text for every parameter. True, False and None can be written as in Python.
 The workflow gets each argument as its annotation says, for example as a date, a path or a dataclass. Arguments that do not fit are
-refused before there is a run.
+refused before there is a run. For a parameter that is annotated as File, give the path of a file on this machine, which is sent along.
+A list[File] takes '["a.csv", "b.csv"]', or all remaining arguments if it is the last parameter.
 
 On a terminal, the command shows the steps live: which node runs what, and for how long. Ctrl-C leaves the workflow running. Elsewhere,
 it prints the run's id on stdout and waits for the end, while stderr shows what the workflow prints. With --result, stdout gets the
@@ -265,11 +266,15 @@ func (o *submitOptions) submitStepwise(ctx context.Context, c *client.Client, wo
 	if err != nil {
 		return client.Submitted{}, err
 	}
+	args, byNames, err := uploader{c, workspace}.arguments(ctx, parameters, args, o.named)
+	if err != nil {
+		return client.Submitted{}, err
+	}
 	texts, err := positionalArguments(args, parameters)
 	if err != nil {
 		return client.Submitted{}, err
 	}
-	named, err := namedArguments(o.named, parameters)
+	named, err := namedArguments(byNames, parameters)
 	if err != nil {
 		return client.Submitted{}, err
 	}

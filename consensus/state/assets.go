@@ -18,7 +18,8 @@ type Asset struct {
 	BlobKey string `codec:"b"`
 	// Entry is the one file of an asset that has no other.
 	Entry *AssetEntry `codec:"e,omitempty"`
-	// UsedAt is the log time, milliseconds, at which a row that refers to it was written last, or some minutes before.
+	// UsedAt is the log time, milliseconds, at which a row that refers to it was written last, or some minutes before. That of an
+	// upload is ahead, so that it is kept until a run takes it.
 	UsedAt int64 `codec:"u"`
 	// Projects are those whose executions have made it; it does not exist for others. The first format did not note them, so none stands for all.
 	Projects []string `codec:"pr,omitempty"`

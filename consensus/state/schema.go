@@ -23,6 +23,7 @@ var Introduced = Formats{
 	{Schema: 2, Release: "0.1.0", What: "draining a node", Request: "drain_node"},
 	{Schema: 2, Release: "0.1.0", What: "draining a node", Table: TableDrains},
 	{Schema: 2, Release: "0.1.0", What: "draining a node", Table: TableSessions, Field: "Drained"},
+	{Schema: 2, Release: "0.1.0", What: "a file as an argument", Request: "keep_upload"},
 }
 
 // Format is something that nodes write into the log or send to each other, and that older ones do not understand.

@@ -61,6 +61,9 @@ type wrapper struct {
 	at       int
 	sort     bool // whether to sort objects
 	unsorted bool // whether one was met that is not sorted
+	// files says that objects which name a file become references.
+	files      bool
+	references []state.Reference
 }
 
 // next gives the next character that is no space.
@@ -159,6 +162,9 @@ func (w *wrapper) object(out *bytes.Buffer, depth int) error {
 		members = append(members, member{name, key, value.Bytes()})
 	}
 	w.take() // }
+	if w.file(out, members) {
+		return nil
+	}
 	byName := func(a, b member) int { return strings.Compare(a.name, b.name) }
 	w.unsorted = w.unsorted || !slices.IsSortedFunc(members, byName)
 	if w.sort {

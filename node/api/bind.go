@@ -95,6 +95,9 @@ func bindArguments(target string, parameters []client.Parameter, given []argumen
 		if a, err = keepDigits(p, a); err != nil {
 			return nil, err
 		}
+		if a, err = withFiles(p, a); err != nil {
+			return nil, err
+		}
 		if i < len(given) {
 			given[i] = a
 		} else {

@@ -16,6 +16,7 @@ type Blobs interface {
 	Open(ctx context.Context, key string) (content io.ReadCloser, size int64, err error)
 	Has(ctx context.Context, key string) (bool, error)
 	PutKey(ctx context.Context, key string, content io.Reader) error
+	Put(ctx context.Context, content io.Reader) (key string, size int64, err error)
 	// Hold keeps blobs from being collected for an hour.
 	Hold(ctx context.Context, keys []string) error
 }

@@ -124,3 +124,11 @@ func (b *fakeBlobs) PutKey(_ context.Context, key string, r io.Reader) error {
 	b.content[key] = data
 	return nil
 }
+
+func (b *fakeBlobs) Put(ctx context.Context, r io.Reader) (string, int64, error) {
+	data, err := io.ReadAll(r)
+	if err != nil {
+		return "", 0, err
+	}
+	return blob.KeyOf(data), int64(len(data)), b.PutKey(ctx, blob.KeyOf(data), bytes.NewReader(data))
+}

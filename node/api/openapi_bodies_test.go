@@ -469,3 +469,8 @@ type (
 		Without  string `json:"without,omitempty"`  // the key of a blob with the keys of what that backup has
 	}
 )
+
+type uploadQuery struct {
+	WorkspaceID string `json:"workspaceId"`
+	Name        string `json:"name"` // of the file, without a directory
+}

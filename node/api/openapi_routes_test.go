@@ -95,6 +95,8 @@ var chapters = []chapter{
 		{route: "GET /blobs/{key...}", gives: content("application/octet-stream")},
 		{route: "HEAD /blobs/{key...}", gives: content("")},
 		{route: "PUT /blobs/{key...}", takes: content("application/octet-stream")},
+		{route: "PUT /api/upload_file", query: uploadQuery{}, takes: content("application/octet-stream"), gives: client.File{},
+			more: "The reply is the JSON argument for a parameter that is annotated with File. A file has at most 5 GiB, and is kept for a day unless a run takes it."},
 	}},
 	{"Workspaces", []exchange{
 		{route: "GET /topics/workspaces", query: readQuery{}, gives: map[string]client.Workspace{}},

@@ -36,6 +36,7 @@ var routes = []route{
 	{"POST", "/api/create_join_token", permAdmins, (*Server).createJoinToken, "let machines join the mesh"},
 	{"GET", "/api/trace", permRead, (*Server).trace, "when an execution reached each of its stages on this node"},
 	{"POST", "/api/submit_workflow", permSubmit, (*Server).submitWorkflow, "start a run"},
+	{"PUT", "/api/upload_file", permSubmit, (*Server).uploadFile, "store a file, so that it can be an argument"},
 	{"POST", "/api/cancel_execution", permSubmit, (*Server).cancelExecution, "cancel an execution, with all that it has called"},
 	{"POST", "/api/rerun_step", permSubmit, (*Server).rerunStep, "run a step again"},
 	{"GET", "/api/worker", permWorker, (*Server).worker, "attach an agent-only process: a WebSocket"},

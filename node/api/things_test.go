@@ -33,8 +33,8 @@ func (m *memory) furnish(workspace, word string) things {
 	tags := state.Tags{"customer": {word}}
 	targets := []state.DeclaredTarget{workflowTarget(module, word+"_flow"), taskTarget(module, word+"_task")}
 	open := func(id, node string) {
-		m.must(&scheduler.OpenSession{Session: id, Project: "default", Workspace: workspace, Node: node, NodeName: node, Boot: "1", Slots: 9, Targets: targets, Provides: tags})
-		m.must(&scheduler.SeeMember{ID: node, Name: node})
+		m.must(&scheduler.OpenSession{Session: id, Project: "default", Workspace: workspace, Node: node, NodeName: node, Boot: "1", Slots: 9, Targets: targets, Provides: tags, Schema: state.Introduced.Supports()})
+		m.must(&scheduler.SeeMember{ID: node, Name: node, Schema: state.Introduced.Supports()})
 		serves := map[state.Class]bool{}
 		for _, t := range targets {
 			serves[state.Class{Workspace: w, Module: t.Module, Target: t.Name, Type: t.Type}] = true
@@ -275,7 +275,6 @@ var notAccepted = map[string]string{
 	"GET /api/worker":            "for WebSockets: TestWorkerConnects",
 	"GET /api/audit":             "there is no log",
 	"POST /api/lose_node":        "the node is in contact",
-	"POST /api/drain_node":       "the nodes are of an older version",
 	"POST /api/rotate_epoch":     "needs the super token",
 	"POST /api/rotate_logs":      "likewise",
 }

@@ -133,12 +133,13 @@ func IsLocalhost(host string) bool {
 type call struct {
 	node         string // base URL
 	method, path string
-	body         any           // JSON, or []byte as it is
-	accept       string        // default application/json
-	timeout      time.Duration // of one attempt; 0 = AttemptTimeout, < 0 = none
-	idempotent   bool          // may be sent again after an unknown outcome
-	untilDone    bool          // sent again until the context ends, on 503 too
-	risky        bool          // it may have ended a node that did not answer it: not sent again then
+	body         any               // JSON, or []byte as it is
+	content      *io.SectionReader // a body that is too large for memory
+	accept       string            // default application/json
+	timeout      time.Duration     // of one attempt; 0 = AttemptTimeout, < 0 = none
+	idempotent   bool              // may be sent again after an unknown outcome
+	untilDone    bool              // sent again until the context ends, on 503 too
+	risky        bool              // it may have ended a node that did not answer it: not sent again then
 }
 
 // LostError says that a node ended, or that the connection broke, before it answered a call that is not sent again.
@@ -299,6 +300,13 @@ func (c *Client) send(ctx context.Context, cl call, payload []byte) (*http.Respo
 	req, err := http.NewRequestWithContext(ctx, cl.method, cl.node+cl.path, bytes.NewReader(payload))
 	if err != nil {
 		return nil, fmt.Errorf("request failed: %w", err)
+	}
+	if cl.content != nil {
+		req.GetBody = func() (io.ReadCloser, error) {
+			return io.NopCloser(io.NewSectionReader(cl.content, 0, cl.content.Size())), nil
+		}
+		req.Body, _ = req.GetBody()
+		req.ContentLength = cl.content.Size()
 	}
 	req.Header.Set("Accept", "application/json")
 	if cl.accept != "" {

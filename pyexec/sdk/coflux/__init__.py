@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from coflux._checkpoints import Checkpoint as Checkpoint
     from coflux._checkpoints import flush as flush
     from coflux._client import Client as Client
+    from coflux._files import File as File
     from coflux._labels import label as label
     from coflux._costs import Cost as Cost
     from coflux._runs import Run as Run
@@ -58,6 +59,7 @@ else:
         "AssetEntry": "_assets",
         "AssetMetadata": "_assets",
         "asset": "_assets",
+        "File": "_files",
         "Checkpoint": "_checkpoints",
         "flush": "_checkpoints",
         "Client": "_client",
@@ -113,6 +115,7 @@ __all__ = [
     "Asset",
     "AssetEntry",
     "AssetMetadata",
+    "File",
     "Stream",
     "StreamIterator",
     "Streams",

@@ -46,6 +46,7 @@ _KINDS: dict[str, _Schema] = {
     "datetime.timedelta": {"title": "a number of seconds", "type": "number"},
     "decimal.Decimal": {"title": "a decimal number", "type": ["number", "string"], "pattern": _NUMBER},
     "uuid.UUID": {"title": "a UUID", "type": "string", "pattern": r"^(urn:)?(uuid:)?\{?(-*[0-9a-fA-F]){32}-*\}?$"},
+    "coflux._files.File": {"title": "a file", "type": "object", "properties": {"asset": {"type": "string"}}, "required": ["asset"], "additionalProperties": False},
 }  # fmt: skip
 
 # A key of an object is a text.
@@ -80,6 +81,9 @@ def schemas(fn: Any) -> dict[str, _Schema]:
 def _schema(annotation: Any) -> _Schema:
     """An empty schema accepts everything."""
     origin, parts = typing.get_origin(annotation), typing.get_args(annotation)
+    if origin is typing.Annotated and _schema(parts[0]) == _KINDS["coflux._files.File"]:
+        endings = sys.modules["coflux._files"].endings(parts[1:])
+        return {**_schema(parts[0]), "endings": endings} if endings else _schema(parts[0])
     if origin is typing.Annotated or isinstance(annotation, typing.NewType):
         return _schema(parts[0] if parts else annotation.__supertype__)
     if origin in (typing.Union, types.UnionType):

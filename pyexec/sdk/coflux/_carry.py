@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import os
+import pathlib
 import tempfile
 import threading
 import urllib.parse
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from coflux import _codec, _errors, _json, _local
+from coflux import _codec, _errors, _files, _json, _local
+from coflux._assets import Asset, AssetMetadata
 from coflux._mesh import Mesh
 
 # For how many seconds a node waits for the next item of a stream before it says that there is none.
@@ -28,9 +31,10 @@ _REFERENCES = {
 }
 
 
-def send(mesh: Mesh, value: object, source: str) -> list[str]:
+def send(mesh: Mesh, workspace: str, value: object, source: str) -> list[str]:
     """An argument for a submission. source begins the sentence that refuses what cannot be sent."""
-    with tempfile.TemporaryDirectory(prefix="coflux-") as directory:
+    keep = functools.cache(lambda path: _upload_file(mesh, workspace, path))
+    with tempfile.TemporaryDirectory(prefix="coflux-") as directory, _files.passing(keep):
         wire = _codec.serialize(value, directory, source=source, keyed=True)
         document: dict[str, object] = {"exact": wire.get("exact", ""), "cacheKey": wire.get("key", "")}
         if wire["type"] == "file":
@@ -47,6 +51,27 @@ def send(mesh: Mesh, value: object, source: str) -> list[str]:
             references.append({"type": kind, **dict(zip(_REFERENCES[kind], parts))})
         document["references"] = references
         return ["value", _json.dumps(document).decode()]
+
+
+def _upload_file(mesh: Mesh, workspace: str, path: pathlib.Path) -> Asset:
+    query = urllib.parse.urlencode({"workspaceId": workspace, "name": path.name}, errors="surrogateescape")
+    return Asset(mesh.ask("PUT", f"/api/upload_file?{query}", file=str(path))["asset"], AssetMetadata(None, 1, path.stat().st_size))
+
+
+def names_path(value: object) -> bool:
+    """Whether an argument may be meant as a file, or as a list of files."""
+    first = value[0] if isinstance(value, (list, tuple)) and value else value
+    return isinstance(first, os.PathLike) and not isinstance(first, _files.File) or isinstance(first, str) and os.path.isfile(first[:4096])
+
+
+def with_files(value: Any, schema: dict[str, Any]) -> Any:
+    """The argument with a File for each path that is given where the schema of its parameter takes a file."""
+    for each in schema.get("anyOf", [schema]):
+        if each.get("title") == "a file" and isinstance(value, (str, os.PathLike)):
+            return _files.File(value)
+        if each.get("items") and type(value) in (list, tuple):
+            return type(value)(with_files(item, each["items"]) for item in value)
+    return value
 
 
 def _upload(mesh: Mesh, path: str) -> str:

@@ -7,6 +7,7 @@ import copy
 import datetime
 import os
 import time
+import urllib.parse
 import warnings
 from collections.abc import Sequence
 from typing import Any, overload
@@ -86,7 +87,8 @@ class Client:
     def submit(self, workflow: str, /, *args: Any, **kwargs: Any) -> Run[Any]: ...
 
     def submit(self, workflow: Any, /, *args: Any, **kwargs: Any) -> Run[Any]:
-        """Starts a workflow and returns its run. The arguments arrive as they do in a call between tasks.
+        """Starts a workflow and returns its run. The arguments arrive as they do in a call between tasks. For a parameter that is
+        annotated with File, give the path of a file on this machine.
 
         It returns once a majority of the mesh has the run. The workflow starts once, however often the request has to be sent. It raises
         LookupError if the workflow is not registered, TypeError if the arguments do not fit or cannot be sent, and ConnectionError if no node
@@ -110,13 +112,18 @@ class Client:
         if self._labels:
             options["labels"] = self._labels
         source = f"{name}() was given"
+        workspace = self._find_workspace(create=True)
+        if any(map(_carry.names_path, (*args, *kwargs.values()))):
+            schemas = self._schemas(workspace, module, name)
+            args = (*map(_carry.with_files, args, schemas.values()), *args[len(schemas) :])
+            kwargs = {key: _carry.with_files(value, schemas.get(key, {})) for key, value in kwargs.items()}
         body = {
             **options,
-            "workspaceId": self._find_workspace(create=True),
+            "workspaceId": workspace,
             "module": module,
             "target": name,
-            "arguments": [_carry.send(self._mesh, value, source) for value in args],
-            "namedArguments": {key: _carry.send(self._mesh, value, source) for key, value in kwargs.items()},
+            "arguments": [_carry.send(self._mesh, workspace, value, source) for value in args],
+            "namedArguments": {key: _carry.send(self._mesh, workspace, value, source) for key, value in kwargs.items()},
             "idempotencyKey": self._key,
         }
         return Run(self, self._change("/api/submit_workflow", body)["runId"])
@@ -175,6 +182,14 @@ class Client:
         workflow: only runs of this one, by its name or as "module/name".
         """
         return _costs.ask(self, by, since=None if since is None else _costs.milliseconds(since), workflow=workflow)
+
+    def _schemas(self, workspace: str, module: str, name: str) -> dict[str, dict[str, Any]]:
+        """What the parameters of a workflow take, in their order."""
+        try:
+            found = self._ask("GET", urllib.parse.quote(f"/topics/workspaces/{workspace}/workflows/{module}/{name}"))
+        except LookupError:
+            return {}  # the submission says what is wrong
+        return {parameter["name"]: parameter.get("schema") or {} for parameter in found["parameters"] or ()}
 
     def _ask(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
         """As Mesh.ask; what a node refuses raises the exception that plain Python would raise."""

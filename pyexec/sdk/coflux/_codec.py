@@ -26,6 +26,10 @@ def serialize(value: object, directory: str, *, source: str = "", keyed: bool = 
     source begins the sentence that refuses what cannot be passed on, for example "rows() returned". keyed adds the key
     by which a cache finds equal values. shown is for values that only people read: what cannot be passed on is described.
     """
+    files = sys.modules.get("coflux._files")
+    if files is not None and not shown and files.keeper.get() is None:
+        with files.passing():
+            return serialize(value, directory, source=source, keyed=keyed)
     encoder = Encoder(value, directory, source, keyed, shown)
     try:
         encoded = encoder.encode_top()
@@ -82,9 +86,9 @@ def plain(value: dict[str, Any] | None) -> Any:
 
 
 def notes_in(value: Any) -> dict[int, dict[str, Any]]:
-    """The references in the JSON of a value that say who has made it, by their index."""
+    """The references in the JSON of a value that say who has made it, or that they are a File, by their index."""
     if isinstance(value, dict) and value.get("type") == "ref":
-        return {value["index"]: value} if value.get("made") else {}
+        return {value["index"]: value} if value.get("made") or value.get("file") else {}
     found = {}
     for part in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
         if isinstance(part, (dict, list)):
@@ -126,7 +130,12 @@ def _ref(value: dict[str, Any], references: References) -> Any:
     if kind == "asset":
         from coflux import _assets
 
-        return _assets.Asset(parts[0], _assets.AssetMetadata(parts[1] or None, parts[2] or 0, parts[3] or 0))
+        asset = _assets.Asset(parts[0], _assets.AssetMetadata(parts[1] or None, parts[2] or 0, parts[3] or 0))
+        if not value.get("file"):
+            return asset
+        from coflux import _files
+
+        return _files.fetch(asset)
     raise TypeError(f"a reference of kind {kind} is not known to this version of the package")
 
 

@@ -22,8 +22,11 @@ _CONTAINERS: dict[Any, Callable[[Any], Any]] = {
 }  # fmt: skip
 
 
-def convert(function: str, fn: Any, arguments: Sequence[Any], exact: Sequence[bool] = ()) -> list[Any]:
-    """The arguments, converted where the annotation of their parameter says how. Those that are exact came from Python and stay as they are."""
+def convert(function: str, fn: Any, arguments: Sequence[Any], exact: Sequence[bool] = (), only_files: bool = False) -> list[Any]:
+    """The arguments, converted where the annotation of their parameter says how. Those that are exact came from Python and stay as they are.
+
+    With only_files, only parameters that take files are looked at: an asset becomes a File wherever it comes from.
+    """
     fn = unwrapped(fn)
     annotations = _raw(fn)
     converted = list(arguments)
@@ -35,6 +38,8 @@ def convert(function: str, fn: Any, arguments: Sequence[Any], exact: Sequence[bo
         if any(exact[index : index + 1]):
             continue
         annotation: Any = _evaluated(annotations.get(name), fn)
+        if only_files and not sys.modules["coflux._files"].named_in(annotation):
+            continue
         if kind == _REST:
             annotation = list[annotation]
         elif kind == _OTHERS:
@@ -42,6 +47,8 @@ def convert(function: str, fn: Any, arguments: Sequence[Any], exact: Sequence[bo
         try:
             converted[index] = _value(converted[index], annotation)
         except Exception as exc:
+            if "coflux._files" in sys.modules and sys.modules["coflux._files"].named_in(annotation):
+                raise TypeError(f"the file for '{name}' cannot be used: {exc}") from exc
             shown = annotation.__name__ if isinstance(annotation, type) else annotation
             raise TypeError(f"{function}() was given {arguments[index]!r} for '{name}', which cannot become {shown}: {exc}") from exc
     return converted
@@ -49,6 +56,10 @@ def convert(function: str, fn: Any, arguments: Sequence[Any], exact: Sequence[bo
 
 def _value(value: Any, annotation: Any) -> Any:
     origin, parts = typing.get_origin(annotation), typing.get_args(annotation)
+    if origin is typing.Annotated and parts[0] in _of("coflux._files", "File"):
+        file = _value(value, parts[0])
+        sys.modules["coflux._files"].check(file, parts[1:])
+        return file
     if origin is typing.Annotated or isinstance(annotation, typing.NewType):
         return _value(value, parts[0] if parts else annotation.__supertype__)
     if origin in (typing.Union, types.UnionType):
@@ -88,6 +99,10 @@ def _one_of(value: Any, kinds: Sequence[Any]) -> Any:
 def _instance(value: Any, kind: type[Any]) -> Any:
     if type(value) is kind or value is None:
         return value
+    if kind in _of("coflux._files", "File"):
+        if _is(type(value), "coflux._assets", "Asset"):
+            return sys.modules["coflux._files"].fetch(value)
+        raise ValueError("it is no file that was sent along. Give the file itself, or File(path) in Python")  # a text must not name a file of the node
     if hasattr(kind, "model_validate"):  # pydantic
         return kind.model_validate(value)
     if _is(kind, "enum", "Enum"):

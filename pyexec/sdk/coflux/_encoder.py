@@ -225,6 +225,10 @@ class Encoder:
                 return {"type": module, "value": str(value)}
         if "coflux._streams" in sys.modules and isinstance(value, sys.modules["coflux._streams"].Stream):
             return value._wire()  # type: ignore[no-any-return]
+        if "coflux._files" in sys.modules and isinstance(value, sys.modules["coflux._files"].File) and not self._shown:
+            asset = sys.modules["coflux._files"].kept(value)
+            self.referred[id(value)] = len(self.references), value
+            return {**self._refer(self._made(asset)), "file": True}
         return None
 
     def _model(self, value: Any) -> object:

@@ -100,12 +100,19 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
 
                 _process = process = _again.Process(home, params.get("temp_dir"), bool(target.reuse))
         given = params.get("arguments") or []
+        assets = any(reference and reference[0] == "asset" for value in given for reference in (value or {}).get("references") or ())
+        if assets or "coflux._files" in sys.modules:
+            _context.enter(context)  # files are fetched while the arguments are read
         arguments = [deserialize(value) for value in given]
         arguments = _handles.retype(target.fn, arguments)
         if arguments and params.get("outside"):
             from coflux import _conversion
 
             arguments = _conversion.convert(target.name, target.fn, arguments, [is_exact(value) for value in given])
+        if assets and "coflux._files" in sys.modules and not params.get("items"):
+            from coflux import _conversion
+
+            arguments = _conversion.convert(target.name, target.fn, arguments, only_files=True)
         _context.enter(context)
         try:
             run: Any = _target.run

@@ -25,7 +25,7 @@ SECTIONS = {
         "StreamSuperseded", "InputDismissed",
     ],
     "Questions to people": ["Prompt", "Input", "ModelSchema"],
-    "Files": ["asset", "Asset", "AssetEntry", "AssetMetadata"],
+    "Files": ["File", "asset", "Asset", "AssetEntry", "AssetMetadata"],
     "Logs and metrics": [
         "log_debug", "log_info", "log_warning", "log_error", "progress", "label", "Metric", "MetricGroup", "MetricScale",
     ],

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// fileSchema is what is read of a schema to tell where it takes files.
+type fileSchema struct {
+	Title string       `json:"title"`
+	AnyOf []fileSchema `json:"anyOf"`
+	Items *fileSchema  `json:"items"`
+}
+
+func (s fileSchema) takesOne() bool {
+	return s.Title == client.FileTitle || slices.ContainsFunc(s.AnyOf, fileSchema.takesOne)
+}
+
+func (s fileSchema) takesList() bool {
+	return s.Items != nil && s.Items.takesOne() || slices.ContainsFunc(s.AnyOf, fileSchema.takesList)
+}
+
+func filesOf(p client.Parameter) (s fileSchema) {
+	_ = json.Unmarshal(p.Schema, &s) // without a schema it takes no files
+	return s
+}
+
+// uploader sends the files that are named on a command line.
+type uploader struct {
+	c         *client.Client
+	workspace string
+}
+
+// arguments uploads what is given for parameters that take files, and returns the arguments with the uploads in place of the paths. If the last
+// parameter takes a list of files, it gets all arguments from its place on.
+func (u uploader) arguments(ctx context.Context, parameters []client.Parameter, args, named []string) (_, _ []string, err error) {
+	args, named = slices.Clone(args), slices.Clone(named)
+	if last := len(parameters) - 1; last >= 0 && len(args) > len(parameters) && filesOf(parameters[last]).takesList() {
+		list, _ := json.Marshal(args[last:]) // texts can always be written
+		args = append(args[:last], string(list))
+	}
+	for i, p := range parameters {
+		if i < len(args) {
+			if args[i], err = u.argument(ctx, p, args[i]); err != nil {
+				return nil, nil, err
+			}
+		}
+		for j, arg := range named {
+			if typed, ok := strings.CutPrefix(arg, p.Name+"="); ok {
+				if typed, err = u.argument(ctx, p, typed); err != nil {
+					return nil, nil, err
+				}
+				named[j] = p.Name + "=" + typed
+			}
+		}
+	}
+	return args, named, nil
+}
+
+func (u uploader) argument(ctx context.Context, p client.Parameter, typed string) (string, error) {
+	s := filesOf(p)
+	if !s.takesOne() && !s.takesList() {
+		return typed, nil
+	}
+	paths, one := []string{typed}, s.takesOne()
+	if _, err := os.Stat(typed); err != nil {
+		var list []string
+		switch {
+		case s.takesList() && json.Unmarshal([]byte(typed), &list) == nil && list != nil:
+			paths, one = list, false
+		case typed == "None" || json.Valid([]byte(typed)):
+			return typed, nil // nothing, or what was uploaded before
+		}
+	}
+	files := make([]client.File, len(paths))
+	for i, path := range paths {
+		var err error
+		if files[i], err = u.upload(ctx, path); err != nil {
+			return "", fmt.Errorf("the argument %s is a file, which cannot be sent: %w", p.Name, err)
+		}
+	}
+	var given any = files
+	if one {
+		given = files[0]
+	}
+	text, err := json.Marshal(given)
+	return string(text), err
+}
+
+func (u uploader) upload(ctx context.Context, path string) (client.File, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return client.File{}, err
+	}
+	if !info.Mode().IsRegular() {
+		return client.File{}, fmt.Errorf("%s is a directory, a pipe or a device", path)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return client.File{}, err
+	}
+	defer f.Close()
+	return u.c.Upload(ctx, u.workspace, filepath.Base(path), io.NewSectionReader(f, 0, info.Size()))
+}

@@ -1,0 +1,87 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"mime"
+	"net/http"
+	"path"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/asset"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// maxFileName is what file systems allow, bytes.
+const maxFileName = 255
+
+// uploadFile stores the body as an asset with one file.
+func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
+	workspace, name := r.URL.Query().Get("workspaceId"), r.URL.Query().Get("name")
+	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	defer cancel()
+	if err := s.checkWorkspace(ctx, r, workspace); err != nil {
+		return err
+	}
+	if name == "" || name == "." || name == ".." || len(name) > maxFileName || !utf8.ValidString(name) || strings.Contains(name, "/") || strings.ContainsFunc(name, unicode.IsControl) {
+		return invalid("name", "invalid", fmt.Sprintf("the name of a file has 1 to %d bytes, and no slash or control character: rename %s", maxFileName, quoted(name)))
+	}
+	if r.ContentLength > maxBlob {
+		return &Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("%s is larger than %d GiB, which is the most that a file may have", name, maxBlob>>30)}
+	}
+	control := http.NewResponseController(w)
+	key, size, err := s.Blobs.Put(r.Context(), &movingReader{http.MaxBytesReader(w, r.Body, maxBlob), control})
+	_ = control.SetWriteDeadline(time.Now().Add(replyTime + decideTime))
+	if err != nil {
+		return err
+	}
+	_ = control.SetReadDeadline(time.Time{})
+	entry := asset.Entry{BlobKey: key, Size: size, Metadata: map[string]any{}}
+	if kind, _, _ := strings.Cut(mime.TypeByExtension(path.Ext(name)), ";"); kind != "" {
+		entry.Metadata["type"] = kind
+	}
+	list, err := asset.Encode(asset.List{Entries: map[string]asset.Entry{name: entry}})
+	if err != nil {
+		return err
+	}
+	metadata, _ := json.Marshal(entry.Metadata) // texts can always be written
+	request := &scheduler.KeepUpload{Workspace: workspace, Entry: state.AssetEntry{Path: name, BlobKey: key, Size: size, Metadata: metadata}}
+	if request.BlobKey, _, err = s.Blobs.Put(r.Context(), bytes.NewReader(list)); err != nil {
+		return err
+	}
+	answer, err := s.decideFor(w, r, request)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, client.File{Asset: answer.Asset.ID})
+	return nil
+}
+
+// withFiles makes references of the files in the argument of a parameter that takes some.
+func withFiles(p client.Parameter, a argument) (argument, error) {
+	if a.given == nil || !p.TakesFiles() {
+		return a, nil
+	}
+	w := wrapper{in: a.given, files: true}
+	var out bytes.Buffer
+	err := w.value(&out, 0)
+	return argument{given: a.given, text: out.Bytes(), beside: state.Value{References: w.references}}, err
+}
+
+// file writes a reference in place of an object that is a client.File, and tells whether it is one.
+func (w *wrapper) file(out *bytes.Buffer, members []member) bool {
+	var id string
+	if !w.files || len(members) != 1 || members[0].name != "asset" || json.Unmarshal(members[0].value, &id) != nil {
+		return false
+	}
+	fmt.Fprintf(out, `{"type":"ref","index":%d}`, len(w.references))
+	w.references = append(w.references, state.Reference{Kind: state.KindAsset, ID: id})
+	return true
+}

@@ -1,0 +1,124 @@
+"""One file as an argument or a result. It travels as an asset, and is a path wherever it arrives."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import functools
+import os
+import pathlib
+import sys
+import tempfile
+import typing
+from collections.abc import Callable, Iterator, Sequence
+from typing import TYPE_CHECKING, Any, cast
+
+from coflux import _context
+from coflux._assets import Asset, asset
+
+if TYPE_CHECKING:
+    _Path = pathlib.Path
+else:
+    _Path = type(pathlib.Path())  # before Python 3.12, Path itself cannot be derived from
+
+
+class File(_Path):
+    """The path of a file that travels with its content and its name.
+
+    A parameter that is annotated with it takes a file from the page, the command line or a client, or an asset with one file. `File("report.pdf")`
+    passes a file of your own to a task, or returns it. The receiver gets a copy on its own machine, which is removed when its execution ends.
+    Paths that are made from it, such as `sales.with_suffix(".pdf")`, are plain paths.
+
+    `Annotated[File, ".xlsx", ".csv"]` takes only files whose names end like that.
+    """
+
+    # The asset that has the file, and how the file was when that was known.
+    _kept = cast("tuple[Asset, tuple[int, ...]] | None", None)
+
+    if sys.version_info >= (3, 12):
+
+        def with_segments(self, *parts: Any) -> Any:
+            return _Path(*parts)
+
+    if sys.version_info < (3, 12) and not TYPE_CHECKING:
+
+        def __new__(cls, *parts):
+            return _Path._from_parts.__func__(cls, parts)
+
+        _from_parts = _Path._from_parts
+        _from_parsed_parts = _Path._from_parsed_parts
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return (fetch, (kept(self),)) if keeper.get() else (File, (str(self),))  # copies and sub-processes need the path alone
+
+
+# What makes an asset of a file, while a value is being passed on.
+keeper: contextvars.ContextVar[Callable[[pathlib.Path], Asset] | None] = contextvars.ContextVar("keeper", default=None)
+
+
+def _keep(path: pathlib.Path) -> Asset:
+    return asset({path.name: path})
+
+
+@contextlib.contextmanager
+def passing(keep: Callable[[pathlib.Path], Asset] = _keep) -> Iterator[None]:
+    """Has files that are pickled meanwhile take their content along."""
+    before = keeper.set(keep)
+    try:
+        yield
+    finally:
+        keeper.reset(before)
+
+
+def kept(file: File) -> Asset:
+    """The asset with the file as it is now."""
+    if not file.is_file():
+        raise FileNotFoundError(f"{file.absolute()} is not a file, so it cannot be passed on as a File")
+    keep, now = keeper.get() or _keep, _state(file)
+    if file._kept is not None and file._kept[1] == now and keep is _keep:
+        return file._kept[0]
+    made = keep(_Path(file))
+    if keep is _keep:
+        file._kept = made, now
+    return made
+
+
+def _state(file: File) -> tuple[int, ...]:
+    found = file.stat()
+    return found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns
+
+
+def fetch(source: Asset) -> File:
+    """Writes the one file of an asset into a new directory."""
+    if source.metadata.total_count != 1:
+        raise ValueError(f"the asset has {source.metadata.total_count} files, and a File is one")
+    entry = source.entries[0]
+    directory = tempfile.mkdtemp(prefix="coflux-file-", dir=None if _context.active() else _outside().name)
+    file = File(entry._replace(path=entry.path.rpartition("/")[2]).restore(at=directory))
+    if entry.path == file.name:
+        os.utime(file, ns=(0, file.stat().st_mtime_ns - 10**9))  # a change within the same tick of the clock shows, too
+        file._kept = source, _state(file)
+    return file
+
+
+@functools.cache
+def _outside() -> tempfile.TemporaryDirectory[str]:
+    """Has the files that arrive outside of a run, until the process ends."""
+    return tempfile.TemporaryDirectory(prefix="coflux-")
+
+
+def named_in(annotation: Any) -> bool:
+    """Whether File is the annotation, or a part of it."""
+    return annotation is File or any(named_in(part) for part in typing.get_args(annotation))
+
+
+def endings(notes: Sequence[Any]) -> list[str]:
+    """Those of Annotated[File, ".xlsx", ".csv"]."""
+    return [note.lower() for note in notes if isinstance(note, str) and note.startswith(".")]
+
+
+def check(file: object, notes: Sequence[Any]) -> None:
+    """Refuses a file that has none of the endings."""
+    allowed = endings(notes)
+    if allowed and isinstance(file, File) and not file.name.lower().endswith(tuple(allowed)):
+        raise ValueError(f"the name {file.name} does not end with {' or '.join(allowed)}")

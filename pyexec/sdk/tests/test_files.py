@@ -1,0 +1,78 @@
+"""File: a path that travels with its content."""
+
+import dataclasses
+import pickle
+import tempfile
+import unittest
+from pathlib import Path
+from typing import Annotated
+
+from coflux import File, _accepts, _carry, _codec, _conversion, asset
+
+CONTENT = b"\xef\xbb\xbfa;b\r\n\xe4;2\r\n"
+
+
+@dataclasses.dataclass
+class Box:
+    file: File
+
+
+def report(sales: Annotated[File, ".csv"], more: list[File] = [], old: File | None = None) -> None: ...
+
+
+class Files(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.directory = directory.name
+        self.path = Path(self.directory, "Umsätze 2026.CSV")
+        self.path.write_bytes(CONTENT)
+
+    def passed(self, value, keyed=False):
+        return _codec.deserialize(_codec.serialize(value, self.directory, keyed=keyed))
+
+    def check(self, file, content=CONTENT):
+        self.assertIsInstance(file, File)
+        self.assertNotEqual(file, self.path)
+        self.assertEqual((file.name, file.read_bytes()), (self.path.name, content))
+
+    def test_it_arrives_with_its_name(self):
+        for keyed in (False, True):
+            self.check(self.passed(File(self.path), keyed))
+            self.check(self.passed({"a": [File(self.path)]}, keyed)["a"][0])
+            self.check(self.passed(Box(File(self.path)), keyed).file)
+
+    def test_a_change_is_passed_on(self):
+        file = self.passed(File(self.path))
+        file.write_bytes(CONTENT.upper())
+        self.check(self.passed(file), CONTENT.upper())
+
+    def test_other_paths_and_pickles_take_nothing_along(self):
+        file = File(self.path)
+        for other in (file.parent, file.with_suffix(".pdf"), file.parent / "x", file.parents[0]):
+            self.assertIs(type(other), type(Path()))
+        self.assertEqual(pickle.loads(pickle.dumps(file)), self.path)
+
+    def test_an_asset_becomes_one(self):
+        one = asset(self.path)
+        sales, more, old = _conversion.convert("report", report, [one, [one], one])
+        for file in (sales, *more, old):
+            self.check(file)
+
+    def test_what_is_refused(self):
+        for given, says in (
+            (str(self.path), "no file that was sent along"),
+            (asset({"a.txt": self.path}), "a.txt does not end with .csv"),
+            (asset({"a.csv": self.path, "b.csv": self.path}), "has 2 files"),
+        ):
+            with self.assertRaisesRegex(TypeError, says):
+                _conversion.convert("report", report, [given])
+        with self.assertRaisesRegex(FileNotFoundError, "is not a file"):
+            self.passed(File(self.directory))
+
+    def test_a_client_takes_paths(self):
+        schemas = _accepts.schemas(report)
+        self.assertEqual(schemas["sales"]["endings"], [".csv"])
+        self.assertIsInstance(_carry.with_files("a.csv", schemas["old"]), File)
+        self.assertIsInstance(_carry.with_files([self.path], schemas["more"])[0], File)
+        self.assertEqual(_carry.with_files("a.csv", {"type": "string"}), "a.csv")
