@@ -33,6 +33,7 @@ func (s *Server) getBlob(w http.ResponseWriter, r *http.Request) error {
 		return notFound("blob", key)
 	}
 	body, size, err := s.Blobs.Open(r.Context(), key)
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTime)) // the search may have used up the time, and its error would be lost
 	if err != nil {
 		return err
 	}
@@ -76,11 +77,12 @@ func (s *Server) putBlob(w http.ResponseWriter, r *http.Request) error {
 	}
 	control := http.NewResponseController(w)
 	body := http.MaxBytesReader(w, r.Body, maxBlob)
-	if err := s.Blobs.PutKey(r.Context(), key, &movingReader{body, control}); err != nil {
+	err := s.Blobs.PutKey(r.Context(), key, &movingReader{body, control})
+	_ = control.SetWriteDeadline(time.Now().Add(replyTime)) // also for an error
+	if err != nil {
 		return err
 	}
 	_ = control.SetReadDeadline(time.Time{})
-	_ = control.SetWriteDeadline(time.Now().Add(replyTime))
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

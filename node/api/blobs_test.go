@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/coflux-mesh/coflux/node/blob"
 )
@@ -53,6 +54,30 @@ func TestBlobs(t *testing.T) {
 	}
 	if code, body, _ := do("HEAD", nil); code != 200 || len(body) != 0 {
 		t.Errorf("HEAD: %d %s", code, body)
+	}
+}
+
+// searching are blobs that note when they gave up the search for one.
+type searching struct {
+	Blobs
+	gaveUp *time.Time
+}
+
+func (s searching) Open(context.Context, string) (io.ReadCloser, int64, error) {
+	*s.gaveUp = time.Now()
+	return nil, 0, blob.ErrUnavailable
+}
+
+// The search for a blob takes as long as a reply may. The client hears why it has failed all the same.
+func TestTheEndOfALongSearchIsTold(t *testing.T) {
+	m := newMemory(t)
+	s, _ := m.server(nil)
+	var gaveUp time.Time
+	s.Blobs = searching{m.blobs, &gaveUp}
+	reply := newLive()
+	s.Handler().ServeHTTP(reply, httptest.NewRequest("GET", "http://localhost/blobs/"+blob.KeyOf(nil), nil))
+	if reply.code != 503 || reply.deadline.Before(gaveUp.Add(replyTime)) {
+		t.Errorf("status %d, to be written within %v", reply.code, reply.deadline.Sub(gaveUp))
 	}
 }
 

@@ -81,8 +81,8 @@ func (m *Mesh) ask(ctx context.Context, node, key string, offers chan<- offer) {
 // take stores the content that a node sends.
 func (m *Mesh) take(ctx context.Context, key string, o offer) error {
 	watchdog := time.AfterFunc(patience, o.stop)
-	defer watchdog.Stop()
-	return errors.Join(m.Local.fetched(ctx, key, &moving{o.r, watchdog}), o.r.Close())
+	watchdog.Stop() // it runs only during reads, so that a slow disk here does not count against the other node
+	return errors.Join(m.Local.fetched(ctx, key, &transfer{o.r, watchdog, o.stop}), o.r.Close())
 }
 
 // Through reads a blob from another node, the holders first, without a copy here. It is not checked: see Checked.
@@ -157,18 +157,6 @@ func drop(offers <-chan offer, n int) {
 			_ = o.r.Close() // nothing was read
 		}
 	}
-}
-
-// moving restarts the timer of a transfer with each read.
-type moving struct {
-	r        io.Reader
-	watchdog *time.Timer
-}
-
-func (m *moving) Read(b []byte) (int, error) {
-	n, err := m.r.Read(b)
-	m.watchdog.Reset(patience)
-	return n, err
 }
 
 // fromBeyond copies a blob to this node from beyond the nodes, after these had none, with the given cause.

@@ -42,6 +42,32 @@ func TestASlowHolderIsNotWaitedFor(t *testing.T) {
 	}
 }
 
+// A holder begins to send a large blob without reading it first, which may take longer than others wait. The reader notices damage, and asks the next one.
+func TestALargeBlobIsCheckedByItsReader(t *testing.T) {
+	t.Parallel()
+	m := newMesh(t, 3)
+	content := strings.Repeat("x", checkedFirst+1)
+	key := KeyOf([]byte(content))
+	order := Rank(key, m.Live())
+	for _, node := range order[:2] {
+		if _, _, err := m.stores[node].Put(t.Context(), strings.NewReader(content)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	path, err := m.stores[order[0]].Path(t.Context(), key)
+	if err := errors.Join(err, os.Remove(path), os.WriteFile(path, []byte("y"+content[1:]), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	offered, size, err := m.stores[order[0]].Offer(t.Context(), key)
+	if err != nil || size != int64(len(content)) {
+		t.Fatal(size, err)
+	}
+	_ = offered.Close()
+	if got, err := Content(t.Context(), m.store(order[2]), key, size); err != nil || string(got) != content {
+		t.Errorf("%.10q, %v", got, err)
+	}
+}
+
 // What goes through is not kept here, and what is damaged on its way is noticed at its end.
 func TestThrough(t *testing.T) {
 	t.Parallel()

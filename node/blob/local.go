@@ -220,6 +220,27 @@ func (l *Local) Open(ctx context.Context, key string) (io.ReadCloser, int64, err
 	return f, size, nil
 }
 
+// checkedFirst is the size up to which Offer checks a blob.
+const checkedFirst = 16 << 20
+
+// Offer gives the content for another node, which checks what it receives. A large blob is not checked here: that may take longer than the other node
+// waits for the first byte.
+func (l *Local) Offer(ctx context.Context, key string) (io.ReadCloser, int64, error) {
+	if err := CheckKey(key); err != nil {
+		return nil, 0, err
+	}
+	_, file := place(key)
+	info, err := l.root.Stat(file)
+	if err != nil || info.Size() <= checkedFirst {
+		return l.Open(ctx, key)
+	}
+	f, err := l.root.Open(file)
+	if err != nil {
+		return l.Open(ctx, key) // which says why
+	}
+	return f, info.Size(), nil
+}
+
 // Has looks without reading: the content may still turn out to be damaged.
 func (l *Local) Has(_ context.Context, key string) (bool, error) {
 	if err := CheckKey(key); err != nil {

@@ -120,7 +120,7 @@ func (m *fakeMesh) Get(ctx context.Context, node, key string) (io.ReadCloser, er
 	if err != nil {
 		return nil, err
 	}
-	r, _, err := l.Open(ctx, key)
+	r, _, err := l.Offer(ctx, key)
 	if evil && err == nil {
 		return io.NopCloser(io.MultiReader(strings.NewReader("!"), r)), nil
 	}

@@ -27,7 +27,7 @@ func ServeBlobs(local *blob.Local, jobs *blobcare.Jobs) Routes {
 	}
 	return Routes{
 		"GET " + pathBlob + "{key}": func(w http.ResponseWriter, r *http.Request) {
-			body, size, err := local.Open(r.Context(), r.PathValue("key"))
+			body, size, err := local.Offer(r.Context(), r.PathValue("key"))
 			if err != nil {
 				blobError(w, err)
 				return
