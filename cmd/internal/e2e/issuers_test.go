@@ -53,7 +53,6 @@ func (b *tab) login(user, port string) {
 // the page asks again.
 func TestLoginWithAProvider(t *testing.T) {
 	slow(t)
-	t.Parallel()
 	chromium(t)
 	at := newWires(t, 0).subnet + "254"
 	m := newMesh(t)

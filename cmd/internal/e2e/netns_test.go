@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -25,10 +24,20 @@ func ip(args ...string) error {
 	return nil
 }
 
-// wired is how many networks this program has made.
-var wired atomic.Int32
+// bridges are those that this program has made.
+var bridges []string
 
-// newWires makes the namespaces, or skips the test where that is not possible.
+// removeBridges is called when all tests are over.
+func removeBridges() {
+	for _, name := range bridges {
+		_ = ip("link", "del", name)
+	}
+}
+
+// newWires makes the namespaces, or skips the test where that is not possible. Then it lets the test run in parallel.
+//
+// A browser drops its requests whenever the machine gains or loses an address, and its page stays empty. So a bridge gets its address while no other
+// test runs and keeps it to the end, and no link gets an IPv6 address, which would appear later.
 func newWires(t *testing.T, nodes int) *wires {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -37,16 +46,17 @@ func newWires(t *testing.T, nodes int) *wires {
 	if _, err := exec.LookPath("ip"); err != nil {
 		t.Skip("network namespaces need the program ip")
 	}
-	n := int(wired.Add(1)) // tests run side by side
+	n := len(bridges) + 1
 	w := &wires{t: t, prefix: fmt.Sprintf("cfx%d%c", os.Getpid()%100000, 'a'+n%26), subnet: fmt.Sprintf("10.77.%d.", (os.Getpid()+n)%250)}
+	bridges = append(bridges, w.prefix)
 	t.Cleanup(func() {
 		for i := range nodes {
 			_ = ip("netns", "del", w.ns(i))
 		}
-		_ = ip("link", "del", w.prefix)
 	})
 	steps := [][]string{
 		{"link", "add", w.prefix, "type", "bridge"},
+		{"link", "set", w.prefix, "addrgenmode", "none"},
 		{"addr", "add", w.subnet + "254/24", "dev", w.prefix},
 		{"link", "set", w.prefix, "up"},
 	}
@@ -54,6 +64,7 @@ func newWires(t *testing.T, nodes int) *wires {
 		steps = append(steps,
 			[]string{"netns", "add", w.ns(i)},
 			[]string{"link", "add", w.port(i), "type", "veth", "peer", "name", "eth0", "netns", w.ns(i)},
+			[]string{"link", "set", w.port(i), "addrgenmode", "none"},
 			[]string{"link", "set", w.port(i), "master", w.prefix, "up"},
 			[]string{"-n", w.ns(i), "addr", "add", w.ip(i) + "/24", "dev", "eth0"},
 			[]string{"-n", w.ns(i), "link", "set", "eth0", "up"},
@@ -64,6 +75,7 @@ func newWires(t *testing.T, nodes int) *wires {
 			t.Skipf("network namespaces cannot be made here: %v", err)
 		}
 	}
+	t.Parallel()
 	return w
 }
 
@@ -83,7 +95,6 @@ func (w *wires) cut(i int, state string) {
 // die before the others give them up; the others go on; after the cut all are one mesh again.
 func TestPartition(t *testing.T) {
 	slow(t)
-	t.Parallel()
 	w := newWires(t, 3)
 	m := newMesh(t)
 	for i := range 3 {

@@ -48,7 +48,6 @@ func (m *mesh) secured(token string) {
 // removed, and stays out.
 func TestSecureMesh(t *testing.T) {
 	slow(t)
-	t.Parallel()
 	w := newWires(t, 3)
 	m := newMesh(t)
 	first := m.addAt(w.ip(0), w.ns(0), "--repo", "flows", "--bind", "::", "--new-mesh")
@@ -133,7 +132,6 @@ func (m *mesh) keepsItsKeys(first *node, shown string) {
 // 'coflux-node init'.
 func TestInsecureMeshBecomesSecure(t *testing.T) {
 	slow(t)
-	t.Parallel()
 	w := newWires(t, 3)
 	m := newMesh(t)
 	first := m.addAt(w.ip(0), w.ns(0), "--repo", "flows", "--insecure", "--bind", w.ip(0), "--new-mesh")
