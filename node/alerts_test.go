@@ -56,7 +56,7 @@ func TestTheNextLeaderDeliversNotices(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	do := func(r scheduler.Request) {
-		if reply, err := nodes[0].router.Decide(ctx, r); err != nil || reply.Err != nil {
+		if reply, err := decided(ctx, nodes[0], r); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}
 	}
@@ -110,7 +110,7 @@ def report():
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	to := n.keys.Vault.Seal("", api.AlertSecret("ops"), receiver.URL)
-	if reply, err := n.router.Decide(ctx, &scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: to}); err != nil || reply.Err != nil {
+	if reply, err := decided(ctx, n, &scheduler.PutAlert{Name: "ops", On: []string{scheduler.AlertFailed}, To: to}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	submit(t, n, "nightly", "report")

@@ -174,7 +174,7 @@ func argument(t *testing.T, n *Node, text []byte) state.Value {
 		}
 		return workspace != ""
 	})
-	reply, err := n.router.Decide(ctx, &scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: "t", Arguments: []state.Value{value}})
+	reply, err := decided(ctx, n, &scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: "t", Arguments: []state.Value{value}})
 	if err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}

@@ -56,7 +56,7 @@ def flow(pause):
 
 func workspaceOf(t *testing.T, n *Node) string {
 	t.Helper()
-	view, err := n.router.Linear(t.Context())
+	view, err := patiently(t.Context(), n.router.Linear)
 	if err != nil {
 		t.Fatal(err)
 	}

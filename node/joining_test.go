@@ -25,7 +25,7 @@ import (
 func joinToken(t *testing.T, n *Node, uses int) string {
 	t.Helper()
 	token := trust.NewToken(trust.JoinPrefix, n.keys.Mesh())
-	if reply, err := n.router.Decide(t.Context(), &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: 60_000}); err != nil || reply.Err != nil {
+	if reply, err := decided(t.Context(), n, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: 60_000}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	return token.Text()

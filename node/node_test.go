@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/clock"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
@@ -70,14 +73,33 @@ func module(t *testing.T, name, code string) string {
 	return dir
 }
 
+// patiently asks again while there is no leader, as clients do. On a busy machine, an election can take longer than a node waits for it.
+func patiently[T any](ctx context.Context, ask func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for {
+		answer, err := ask(ctx)
+		var refused *api.Error
+		passes := errors.As(err, &refused) && (refused.Code == api.CodeNoQuorum || refused.Code == api.CodeBehind)
+		if !passes || !clock.Pause(ctx, 20*time.Millisecond) {
+			return answer, err
+		}
+	}
+}
+
+// decided has the leader decide on a request, however long it takes to elect one.
+func decided(ctx context.Context, n *Node, r scheduler.Request) (scheduler.Reply, error) {
+	return patiently(ctx, func(ctx context.Context) (scheduler.Reply, error) { return n.router.Decide(ctx, r) })
+}
+
 // submit starts a run and waits for its outcome.
 func submit(t *testing.T, n *Node, module, target string, args ...string) *state.Result {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	// On a busy machine, the agent has not made the workspace yet. Otherwise this is refused.
-	_, _ = n.router.Decide(ctx, &scheduler.CreateWorkspace{RequestID: ulid.Make().String(), Project: "default", Name: "default"})
-	view, err := n.router.Linear(ctx)
+	_, _ = decided(ctx, n, &scheduler.CreateWorkspace{RequestID: ulid.Make().String(), Project: "default", Name: "default"})
+	view, err := patiently(ctx, n.router.Linear)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +107,7 @@ func submit(t *testing.T, n *Node, module, target string, args ...string) *state
 	for _, a := range args {
 		r.Arguments = append(r.Arguments, state.Value{Data: []byte(a)})
 	}
-	reply, err := n.router.Decide(ctx, r)
+	reply, err := decided(ctx, n, r)
 	if err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}

@@ -20,7 +20,7 @@ import (
 // do has a request decided that must not be refused.
 func do(t *testing.T, n *Node, r scheduler.Request) {
 	t.Helper()
-	if reply, err := n.router.Decide(t.Context(), r); err != nil || reply.Err != nil {
+	if reply, err := decided(t.Context(), n, r); err != nil || reply.Err != nil {
 		t.Fatal(scheduler.Name(r), err, reply.Err)
 	}
 }

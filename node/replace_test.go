@@ -40,7 +40,7 @@ func TestReplaceSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	lasting := trust.NewToken(trust.APIPrefix, first.Mesh)
-	if reply, err := nodes[0].router.Decide(t.Context(), &scheduler.CreateToken{Name: "load", Hash: lasting.Hash(), Role: scheduler.RoleAdmin, Workspaces: []string{"*"}}); err != nil || reply.Err != nil {
+	if reply, err := decided(t.Context(), nodes[0], &scheduler.CreateToken{Name: "load", Hash: lasting.Hash(), Role: scheduler.RoleAdmin, Workspaces: []string{"*"}}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
 	of := func(n *Node, token string) *client.Client {

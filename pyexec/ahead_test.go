@@ -173,8 +173,9 @@ func TestUnfitModules(t *testing.T) {
 			e := newEngine(t, func(cfg *Config) {
 				cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: said})
 				cfg.Executor, cfg.Path, cfg.Modules, cfg.Warm = "fork", []string{dir}, []string{"bad", "well"}, 1
+			}, func(p *Pool) {
 				if name == "hang" {
-					cfg.DiscoverTimeout = 10 * time.Second
+					p.aheadLimit = 10 * time.Second
 				}
 			})
 			if _, err := e.pool.Discover(context.Background()); err != nil {

@@ -68,8 +68,7 @@ func TestDiscover(t *testing.T) {
 	dir := source(t, allKinds)
 	e := newEngine(t, func(c *Config) {
 		c.Path, c.Warm = []string{dir}, 0
-		c.Modules = []string{"good", "missing", "syntax", "exits", "dies", "leaves", "loops", "pkg", "absent"}
-		c.DiscoverTimeout = 10 * time.Second
+		c.Modules = []string{"good", "missing", "syntax", "exits", "dies", "leaves", "pkg", "absent"}
 	})
 	d, err := e.pool.Discover(context.Background())
 	if err != nil {
@@ -92,12 +91,11 @@ func TestDiscover(t *testing.T) {
 		"exits [] SystemExit: 3 (" + dir + "/exits.py, line 3): say why",
 		"dies [] discovery failed (exit status 3)",
 		"leaves [] the process that imported it ended with status 0 before the import was complete: something in the code may call os._exit",
-		"loops [] the import did not end within 10s",
 		"pkg [pkg.a/other] pkg.sub.c: ZeroDivisionError: division by zero (" + dir + "/pkg/sub/c.py, line 1)",
 		"absent [] ModuleNotFoundError: No module named 'absent': it is not in " + dir + "; name the directory that contains it with --path",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Fatal(diff)
 	}
 	one, def := "int", `"x"`
 	w := Target{
@@ -110,8 +108,21 @@ func TestDiscover(t *testing.T) {
 	if tb := d.Modules[1].Traceback; !strings.Contains(tb, "missing.py") || strings.Contains(tb, "_discover.py") {
 		t.Errorf("traceback %q", tb)
 	}
-	if tb := parseTraceback(d.Modules[2].Traceback); tb[0].Code != "def f(:" || tb[0].Line != 1 {
+	if tb := parseTraceback(d.Modules[2].Traceback); len(tb) == 0 || tb[0].Code != "def f(:" || tb[0].Line != 1 {
 		t.Errorf("frames of a syntax error: %+v", tb)
+	}
+}
+
+// The limit has a pool of its own, because on a busy machine any import may exceed a limit that a test can wait for.
+func TestDiscoverEndsAnEndlessImport(t *testing.T) {
+	t.Parallel()
+	dir := source(t, allKinds)
+	e := newEngine(t, func(c *Config) {
+		c.Path, c.Warm, c.Modules, c.DiscoverTimeout = []string{dir}, 0, []string{"loops"}, 2*time.Second
+	})
+	d, err := e.pool.Discover(context.Background())
+	if err != nil || len(d.Modules) != 1 || d.Modules[0].Error != "the import did not end within 2s" || len(d.Modules[0].Targets) > 0 {
+		t.Errorf("%+v, %v", d, err)
 	}
 }
 

@@ -243,7 +243,7 @@ func (p *Pool) startServer(fs *forkServer) {
 	fs.id = id
 	limit := readyLimit
 	if fs.snapshot != "" {
-		limit = p.cfg.DiscoverTimeout
+		limit = p.aheadLimit
 	}
 	fs.timer = time.AfterFunc(limit, func() {
 		p.mu.Lock()
@@ -285,7 +285,7 @@ func (p *Pool) serverEnded(fs *forkServer, why string) {
 		return
 	}
 	if fs.hung && fs.snapshot != "" {
-		fs.unfit = "it is not imported within " + p.cfg.DiscoverTimeout.String()
+		fs.unfit = "it is not imported within " + p.aheadLimit.String()
 		p.warnNoServer(fs, fs.unfit)
 		fs.state = serverOff
 		p.reassign()

@@ -78,6 +78,7 @@ type Pool struct {
 	newWatcher func() (*fsnotify.Watcher, error) // fsnotify's
 	scanEvery  time.Duration                     // see scanEvery
 	slowImport time.Duration                     // see slowImport
+	aheadLimit time.Duration                     // how long a fork server may take to import a module
 	openGroups func() confine.Groups             // confine.OpenGroups
 	idleLimit  time.Duration                     // see idleLimit
 }
@@ -128,6 +129,7 @@ func New(cfg Config) (*Pool, error) {
 		newWatcher:  fsnotify.NewWatcher,
 		scanEvery:   scanEvery,
 		slowImport:  slowImport,
+		aheadLimit:  cfg.DiscoverTimeout,
 		openGroups:  confine.OpenGroups,
 		idleLimit:   idleLimit,
 	}
