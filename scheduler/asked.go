@@ -209,6 +209,12 @@ func concerns(v *state.View, r Request) (need string, where []place) {
 		return RoleOperate, of(q.Workspace)
 	case *DeleteSecret:
 		return RoleOperate, of(q.Workspace)
+	case *AddWebhook:
+		return RoleOperate, of(q.Workspace) // its secret outlasts the token that made it
+	case *ChangeWebhook:
+		return RoleOperate, of(q.Workspace)
+	case *RemoveWebhook:
+		return RoleOperate, of(q.Workspace)
 	case *SetLimit:
 		return RoleOperate, of(q.Workspace)
 	case *PutAlert:

@@ -90,6 +90,11 @@ var kinds = []struct {
 	{65, "merge_chunks", func() Request { return &MergeChunks{} }},             // chunks.go
 	{66, "label_run", func() Request { return &LabelRun{} }},                   // labels.go
 	{67, "drain_node", func() Request { return &DrainNode{} }},                 // drains.go
+	{80, "add_webhook", func() Request { return &AddWebhook{} }},               // webhooks.go
+	{81, "change_webhook", func() Request { return &ChangeWebhook{} }},         // webhooks.go
+	{82, "remove_webhook", func() Request { return &RemoveWebhook{} }},         // webhooks.go
+	{83, "call_webhook", func() Request { return &CallWebhook{} }},             // webhooks.go
+	{84, "note_refusal", func() Request { return &NoteRefusal{} }},             // webhooks.go
 	{85, "keep_upload", func() Request { return &KeepUpload{} }},               // uploads.go
 }
 
@@ -147,6 +152,10 @@ type Answer struct {
 	Ended  bool   `codec:"se,omitempty"`
 	// Notice that was made.
 	Notice string `codec:"n,omitempty"`
+	// Webhook that was changed, by its id, with its encrypted secret. Repeated says that an earlier delivery has started the run.
+	Webhook  string `codec:"wh,omitempty"`
+	Sealed   string `codec:"ws,omitempty"`
+	Repeated bool   `codec:"wr,omitempty"`
 }
 
 // Reply answers one request, after its entry was committed.

@@ -109,6 +109,11 @@ func samples() []Request {
 		&MergeChunks{Stream: "R:2_0", First: 1, Next: 3, BlobKey: "ab", RefsKey: "cd", Size: 4},
 		&LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
 		&DrainNode{Node: "n", Back: true},
+		&AddWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: state.WebhookTerms{Module: "m", Target: "t", PerMinute: 1, MaxSize: 2}, Sealed: []byte{1}},
+		&ChangeWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: &state.WebhookTerms{Module: "m", Target: "t"}, Sealed: []byte{1}, Paused: new(false)},
+		&RemoveWebhook{RequestID: "q", Workspace: "W", Name: "n"},
+		&CallWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Ping: true, Module: "m", Target: "t", Arguments: []state.Value{{Data: []byte("1")}}},
+		&NoteRefusal{Webhook: "H", Why: "why"},
 		&KeepUpload{Workspace: "w", BlobKey: "l", Entry: state.AssetEntry{Path: "a.csv", BlobKey: "b", Size: 1, Metadata: []byte("{}")}},
 	}
 }

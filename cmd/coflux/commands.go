@@ -168,6 +168,15 @@ func scheduleCommands() []command {
 			make: func() options { return changeSchedule("Resumed", (*client.Client).ResumeSchedule) }},
 		{name: "schedules delete", args: "NAME", short: "Remove a schedule; its runs go on", min: 1, max: 1,
 			make: func() options { return changeSchedule("Deleted", (*client.Client).DeleteSchedule) }},
+		{name: "webhooks list", short: "List the addresses at which requests start workflows", make: func() options { return &webhooksListOptions{} }},
+		{name: "webhooks inspect", args: "NAME", short: "Show a webhook, and what came of its latest calls", min: 1, max: 1, make: func() options { return &oneOptions{&webhooksListOptions{}} }},
+		{name: "webhooks add", args: "NAME MODULE/TARGET", short: "Give a workflow an address at which a request starts it", long: webhooksHelp, min: 2, max: 2,
+			make: func() options { return &webhooksPutOptions{add: true} }},
+		{name: "webhooks update", args: "NAME [MODULE/TARGET]", short: "Change a webhook; its address and secret stay", min: 1, max: 2, make: func() options { return &webhooksPutOptions{} }},
+		{name: "webhooks renew", args: "NAME", short: "Give a webhook a new secret; the old one ends at once", min: 1, max: 1, make: func() options { return &webhooksRenewOptions{} }},
+		{name: "webhooks pause", args: "NAME", short: "Pause a webhook, so that it refuses requests", min: 1, max: 1, make: func() options { return &webhookChange{"pause", "Paused"} }},
+		{name: "webhooks resume", args: "NAME", short: "End the pause of a webhook", min: 1, max: 1, make: func() options { return &webhookChange{"resume", "Resumed"} }},
+		{name: "webhooks remove", args: "NAME", short: "Remove a webhook; its runs go on", min: 1, max: 1, make: func() options { return &webhookChange{"remove", "Removed"} }},
 	}
 }
 

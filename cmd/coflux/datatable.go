@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/render"
 )
 
 // dataTable is the beginning of a table. That of a DataFrame was put beside the value by Python.
@@ -31,27 +32,27 @@ func (a *app) printForPeople(ctx context.Context, c *client.Client, head string,
 	if !a.stdoutTTY || a.json() || r.Value == nil {
 		return false, nil
 	}
-	render, data, err := rendererOf(ctx, c, r.Value)
+	writer, data, err := rendererOf(ctx, c, r.Value)
 	if err != nil {
 		return true, err
 	}
-	value, _ := decodeNumbers(data) // the caller reports what is not JSON
+	value, _ := render.Decode(data) // the caller reports what is not JSON
 	pairs := dictItems(value)
 	if pairs == nil {
 		pairs = []any{"", value}
 	}
 	for i := 1; i < len(pairs); i += 2 {
-		shown = shown || render.table(pairs[i]) != nil || isLines(pairs[i])
+		shown = shown || tableOf(writer, pairs[i]) != nil || isLines(pairs[i])
 	}
 	if !shown {
 		return false, nil
 	}
 	fmt.Fprint(a.stdout, head)
 	for i := 0; i < len(pairs) && err == nil; i += 2 {
-		name, part := printable(render.cell(pairs[i])), pairs[i+1]
-		table := render.table(part)
+		name, part := printable(cellOf(writer, pairs[i])), pairs[i+1]
+		table := tableOf(writer, part)
 		if table == nil && !isLines(part) {
-			fmt.Fprintf(a.stdout, "%s: %s\n", name, render.any(part))
+			fmt.Fprintf(a.stdout, "%s: %s\n", name, writer.Any(part))
 			continue
 		}
 		if name != "" {
@@ -66,7 +67,7 @@ func (a *app) printForPeople(ctx context.Context, c *client.Client, head string,
 			fmt.Fprintln(a.stdout)
 		}
 	}
-	return true, cmp.Or(err, render.err)
+	return true, cmp.Or(err, writer.Err)
 }
 
 func isLines(v any) bool {
@@ -83,16 +84,16 @@ func dictItems(v any) []any {
 	return nil
 }
 
-// cell is a text without its quotes, and any other value as JSON.
-func (r *renderer) cell(v any) string {
+// cellOf is a text without its quotes, and any other value as JSON.
+func cellOf(r *render.Renderer, v any) string {
 	if text, ok := v.(string); ok {
 		return text
 	}
-	return oneLine(r.any(v))
+	return oneLine(r.Any(v))
 }
 
-// table gives the table that a value is: a DataFrame, or a list of several dicts with the same keys and nothing nested. It is nil for anything else.
-func (r *renderer) table(v any) *dataTable {
+// tableOf gives the table that a value is: a DataFrame, or a list of several dicts with the same keys and nothing nested. It is nil for anything else.
+func tableOf(r *render.Renderer, v any) *dataTable {
 	var t *dataTable
 	if m, ok := v.(map[string]any); ok && m["type"] == "ref" {
 		if data, err := json.Marshal(m["table"]); err != nil || json.Unmarshal(data, &t) != nil {
@@ -110,12 +111,12 @@ func (r *renderer) table(v any) *dataTable {
 		for pair := range slices.Chunk(dictItems(record), 2) {
 			value := "null"
 			if n < shownRows { // a value may have to be loaded
-				value = r.any(pair[1])
+				value = r.Any(pair[1])
 			}
 			if value[0] == '{' || value[0] == '[' {
 				return nil
 			}
-			columns, row = append(columns, json.RawMessage(r.any(pair[0]))), append(row, json.RawMessage(value))
+			columns, row = append(columns, json.RawMessage(r.Any(pair[0]))), append(row, json.RawMessage(value))
 		}
 		if n == 0 {
 			t.Columns = columns

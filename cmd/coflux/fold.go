@@ -11,6 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/brief"
+	"github.com/coflux-mesh/coflux/node/render"
 )
 
 // foldFrom is how many equal steps under one parent become one line. The page does the same.
@@ -122,8 +123,8 @@ func callText(s *client.Step) string {
 	for _, v := range s.Arguments {
 		text := "…"
 		if v.Type != "blob" {
-			r := &renderer{refs: v.References, brief: true}
-			if rendered, err := r.render(v.Data); err == nil {
+			r := &render.Renderer{References: v.References, Brief: true}
+			if rendered, err := r.Render(v.Data); err == nil {
 				text = brief.Middle(oneLine(rendered), argumentWidth)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/render"
 )
 
 const (
@@ -53,7 +54,7 @@ func checkpointText(v client.Value) string {
 	if v.Type == "blob" {
 		return sizeText(float64(v.Size))
 	}
-	text, err := (&renderer{refs: v.References, load: func(string) ([]byte, error) { return nil, errElsewhere }}).render(v.Data)
+	text, err := (&render.Renderer{References: v.References, Load: func(string) ([]byte, error) { return nil, errElsewhere }}).Render(v.Data)
 	if err != nil {
 		return "…"
 	}

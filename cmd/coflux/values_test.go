@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/render"
 )
 
 func decodeJSON(text string, v any) error { return json.Unmarshal([]byte(text), v) }
@@ -59,7 +60,7 @@ func TestValuesAreJSON(t *testing.T) {
 		ref(8):             "null",
 		`{"type":"ref","index":7,"text":"Point(1)"}`: `{"blob": "k2", "format": "pickle", "type": "Point", "text": "Point(1)", "bytes": 40}`,
 	} {
-		got, err := (&renderer{refs: refs, load: load}).render([]byte(in))
+		got, err := (&render.Renderer{References: refs, Load: load}).Render([]byte(in))
 		if err != nil || !json.Valid([]byte(got)) || printable(got) != got {
 			t.Errorf("%s: %s is no JSON that can be printed: %v", in, got, err)
 		}
@@ -118,9 +119,9 @@ func TestValuesThatJSONLacksAreReadInPython(t *testing.T) {
 
 func TestOneLine(t *testing.T) {
 	t.Parallel()
-	long := enclose("{", []string{`"text": "` + strings.Repeat("a [\\n ", 20) + `"`, enclose("[", []string{"{}", strings.Repeat("1", 100)}, "]")}, "}")
-	want := `{"text": "` + strings.Repeat("a [\\n ", 20) + `", [{}, ` + strings.Repeat("1", 100) + `]}`
-	if got := oneLine(long); !strings.Contains(long, "\n") || got != want {
+	long, err := new(render.Renderer).Render([]byte(`{"type":"dict","items":["text","` + strings.Repeat("a [\\n ", 20) + `","more",[{}, ` + strings.Repeat("1", 100) + `]]}`))
+	want := `{"text": "` + strings.Repeat("a [\\n ", 20) + `", "more": [{}, ` + strings.Repeat("1", 100) + `]}`
+	if got := oneLine(long); err != nil || !strings.Contains(long, "\n") || got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
 }

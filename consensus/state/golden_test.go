@@ -111,6 +111,8 @@ func laterRows() []Row {
 	return []Row{
 		&Setting{Name: "schema", Value: 2, Release: "0.1.0"},
 		&Drain{Name: "beta", At: 1, By: "ann"},
+		&Webhook{Workspace: "W1", Name: "push", ID: "H1", Sealed: []byte{1}, SetAt: 1, SetBy: "ann", PausedAt: 2, PausedBy: "bo", UsedAt: 3, Outcome: "started", Run: "R1", RefusedAt: 4, Refusal: "why", OpenedAt: 5, Started: 6,
+			Terms: WebhookTerms{Module: "m", Target: "t", Body: "payload", Headers: Labels{"event": "X-Event"}, Wait: 7, PerMinute: 8, MaxSize: 9}},
 		&Session{ID: "S8", State: SessionDraining, Drained: true},
 		&Execution{Run: "R5", Step: 1, Attempt: 2, FailedItems: 2, Expects: 8 << 30, Used: &Usage{CPU: 1, Read: 2, Written: 300, Memory: 4 << 30, Exact: true, Of: 8 << 30, Starved: true}},
 		&Run{ID: "R6", Parent: "R5:2:1", FirstBy: "T1", FirstSchedule: "nightly"},

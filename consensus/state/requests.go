@@ -2,7 +2,7 @@ package state
 
 import "iter"
 
-// RequestKind tells the two things that the requests table remembers.
+// RequestKind tells the things apart that the requests table remembers.
 type RequestKind string
 
 const (
@@ -10,6 +10,8 @@ const (
 	RequestULID RequestKind = "u"
 	// RequestIdempotency: an idempotency key, scoped to a workspace.
 	RequestIdempotency RequestKind = "k"
+	// RequestDelivery: the id that its sender gave a request to a webhook, behind the id of that webhook.
+	RequestDelivery RequestKind = "d"
 )
 
 // Request remembers a request from outside until it expires, so that a repeat is answered and not repeated.

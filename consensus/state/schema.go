@@ -23,6 +23,12 @@ var Introduced = Formats{
 	{Schema: 2, Release: "0.1.0", What: "draining a node", Request: "drain_node"},
 	{Schema: 2, Release: "0.1.0", What: "draining a node", Table: TableDrains},
 	{Schema: 2, Release: "0.1.0", What: "draining a node", Table: TableSessions, Field: "Drained"},
+	{Schema: 2, Release: "0.1.0", What: "a webhook", Table: TableWebhooks},
+	{Schema: 2, Release: "0.1.0", What: "a webhook", Request: "add_webhook"},
+	{Schema: 2, Release: "0.1.0", What: "a webhook", Request: "change_webhook"},
+	{Schema: 2, Release: "0.1.0", What: "a webhook", Request: "remove_webhook"},
+	{Schema: 2, Release: "0.1.0", What: "a webhook", Request: "call_webhook"},
+	{Schema: 2, Release: "0.1.0", What: "a webhook", Request: "note_refusal"},
 	{Schema: 2, Release: "0.1.0", What: "a file as an argument", Request: "keep_upload"},
 }
 

@@ -47,6 +47,7 @@ const (
 	TableStreams      Table = 37
 	TableChunks       Table = 38
 	TableDrains       Table = 39
+	TableWebhooks     Table = 46
 )
 
 // spec describes one table: its number, its name, an empty row, and its indexes beside "id", the one by the rows' own keys.
@@ -182,6 +183,9 @@ var specs = []spec{
 		by("full", func(c *Chunk) (string, bool) { return c.key(), c.Part > 0 && c.Part%MergedChunks == 0 }),
 	}, 0},
 	{TableDrains, "drains", func() Row { return &Drain{} }, nil, 0},
+	{TableWebhooks, "webhooks", func() Row { return &Webhook{} }, []index{
+		by("address", func(h *Webhook) (string, bool) { return h.ID, true }),
+	}, 0},
 }
 
 // maxIndexes is how many indexes a table has at most, "id" among them.

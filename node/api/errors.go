@@ -45,6 +45,8 @@ const (
 	CodeValidationFailed = "validation_failed"
 	// CodeImportFailed: this node cannot import the modules that are to be deployed; the details may have a traceback.
 	CodeImportFailed = "import_failed"
+	// CodeRunFailed: the run for which a webhook has waited has no result; the details have its id.
+	CodeRunFailed = "run_failed"
 )
 
 // statuses of the codes; another one is 500.
@@ -75,12 +77,15 @@ var statuses = map[string]int{
 	CodeAmbiguousNode:          http.StatusConflict,
 	CodeValidationFailed:       http.StatusUnprocessableEntity,
 	CodeImportFailed:           http.StatusUnprocessableEntity,
+	CodeRunFailed:              http.StatusUnprocessableEntity,
 
 	scheduler.CodeUnauthorized:      http.StatusUnauthorized,
 	scheduler.CodeForbidden:         http.StatusForbidden,
 	scheduler.CodeInputMismatch:     http.StatusConflict,
 	scheduler.CodeAlreadyResponded:  http.StatusConflict,
 	scheduler.CodeInContact:         http.StatusConflict,
+	scheduler.CodePaused:            http.StatusConflict,
+	scheduler.CodeRateLimited:       http.StatusTooManyRequests,
 	scheduler.CodeDiskFull:          http.StatusInsufficientStorage,
 	scheduler.CodeUpgradeNeeded:     http.StatusConflict,
 	scheduler.CodeDeployedMeanwhile: http.StatusConflict,

@@ -176,7 +176,7 @@ func (m *memory) register(workspace, module string, flows map[string]client.Defi
 
 // openSession lets the node take what it declares.
 func (m *memory) openSession(id, node, name string, targets ...state.DeclaredTarget) {
-	r := &scheduler.OpenSession{Session: id, Project: "default", Workspace: "default", Node: node, NodeName: name, Boot: "1", Slots: 4, Targets: targets}
+	r := &scheduler.OpenSession{Session: id, Project: "default", Workspace: "default", Node: node, NodeName: name, Boot: "1", Slots: 4, Targets: targets, Schema: m.store.View().Schema()}
 	w := m.must(r).WorkspaceID
 	m.must(&scheduler.SeeMember{ID: node, Name: name})
 	serves := map[state.Class]bool{}

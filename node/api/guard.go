@@ -63,7 +63,7 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 			w.WriteHeader(http.StatusNoContent)
 			return
 		}
-		if r.Method == http.MethodPost {
+		if r.Method == http.MethodPost && !isHook(r) { // a webhook has its own limit
 			r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 		}
 		next.ServeHTTP(zippingIf(w, r), r)
@@ -72,13 +72,16 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 
 // isRoute tells the API's paths from those of the page.
 func isRoute(path string) bool {
-	for _, p := range []string{"/api/", "/topics/", "/blobs/", "/logs", "/metrics", "/debug/", "/healthz", "/readyz", "/ca.pem", "/login/"} {
+	for _, p := range []string{"/api/", "/topics/", "/blobs/", "/logs", "/metrics", "/debug/", "/healthz", "/readyz", "/ca.pem", "/login/", hookPath} {
 		if strings.HasPrefix(path, p) {
 			return true
 		}
 	}
 	return false
 }
+
+// isHook tells whether a request is for a webhook.
+func isHook(r *http.Request) bool { return strings.HasPrefix(r.URL.EscapedPath(), hookPath) }
 
 // foreign tells whether a browser sends a request for a page of another origin. Reads count for all but the page itself, which may be
 // opened by a link, and the way back from a provider: an image of another page could have a backup made otherwise.
@@ -92,6 +95,9 @@ func foreign(r *http.Request, origins *http.CrossOriginProtection) bool {
 
 // admit says why a request is not even looked at. trusted says that pages of its origin may use this node.
 func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, trusted bool) error {
+	if isHook(r) { // its sender needs no token or cookie but a secret, which no page of a stranger has
+		return nil
+	}
 	if !s.hostAllowed(r) {
 		return &Error{Code: CodeMisdirected, Message: fmt.Sprintf("this node is not called %.200q", r.Host),
 			Hint: fmt.Sprintf("use its address or its name, or start it with --allow-host %.200s", hostName(r.Host))}

@@ -199,7 +199,7 @@ func TestRoutes(t *testing.T) {
 		if r.needs.role == "" || r.handle == nil || r.doc == "" || seen[r.method+r.path] {
 			t.Errorf("%s %s is not a whole row of the table", r.method, r.path)
 		}
-		if r.method != "GET" && r.method != "HEAD" && (r.needs == permRead || r.needs == permOpen) && !asked[r.path] {
+		if r.method != "GET" && r.method != "HEAD" && (r.needs == permRead || r.needs == permOpen) && !asked[r.path] && !strings.HasPrefix(r.path, hookPath) { // a webhook has a secret of its own
 			t.Errorf("%s %s changes things with permission %q", r.method, r.path, r.needs.role)
 		}
 		if !isRoute(strings.ReplaceAll(r.path, "{", "x")) {

@@ -194,6 +194,37 @@ type (
 	revokeTokenBody struct {
 		ExternalID string `json:"externalId"` // the id of the token
 	}
+	webhookBody struct {
+		WorkspaceID string `json:"workspaceId"`
+		Name        string `json:"name"`
+		changing
+	}
+	renewWebhookBody struct {
+		webhookBody
+		Secret string `json:"secret,omitempty"` // one that the sender has made, of at least 16 characters; otherwise the node makes one
+	}
+	webhookTerms struct {
+		Body      string            `json:"body,omitempty"`      // the parameter that gets the whole body; "" = its fields are the arguments
+		Headers   map[string]string `json:"headers,omitempty"`   // names of headers, by the parameters that get their values
+		Wait      int64             `json:"wait,omitempty"`      // ms that the answer waits for the result, at most five minutes
+		PerMinute int               `json:"perMinute,omitempty"` // how many runs it starts at most; at first 60
+		MaxSize   int64             `json:"maxSize,omitempty"`   // bytes of a body; at first 1 MiB, at most 25 MiB
+	}
+	addWebhookBody struct {
+		renewWebhookBody
+		Module string `json:"module"`
+		Target string `json:"target"` // the name of a registered workflow
+		webhookTerms
+	}
+	updateWebhookBody struct {
+		webhookBody
+		Module string `json:"module,omitempty"` // together with target
+		Target string `json:"target,omitempty"`
+		webhookTerms
+	}
+	hookQuery struct {
+		Secret string `json:"secret,omitempty"` // unless a header has it, or a signature
+	}
 	createAlertBody struct {
 		WorkspaceID string   `json:"workspaceId,omitempty"` // absent for an alert of all workspaces
 		Name        string   `json:"name"`

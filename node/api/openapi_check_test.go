@@ -144,7 +144,7 @@ func TestRequiredFields(t *testing.T) {
 	s, _ := newMemory(t).server(nil)
 	for _, c := range chapters {
 		for _, e := range c.exchanges {
-			if e.takes == nil || e.route == "POST /api/set_history" || !strings.HasPrefix(e.route, "POST ") {
+			if _, raw := e.takes.(content); raw || e.takes == nil || e.route == "POST /api/set_history" || !strings.HasPrefix(e.route, "POST ") {
 				continue
 			}
 			w := ask(s, "POST", strings.TrimPrefix(e.route, "POST "), "{}")

@@ -56,6 +56,17 @@ var chapters = []chapter{
 		{route: "POST /api/register_manifests", takes: registerBody{}},
 		{route: "POST /api/archive_module", takes: archiveModuleBody{}},
 	}},
+	{"Webhooks", []exchange{
+		{route: "GET /topics/workspaces/{workspace}/webhooks", query: readQuery{}, gives: []client.Webhook{}},
+		{route: "POST /api/add_webhook", takes: addWebhookBody{}, gives: client.WebhookSecret{}},
+		{route: "POST /api/update_webhook", takes: updateWebhookBody{}, more: "What is left out stays as it is, and so do the address and the secret."},
+		{route: "POST /api/renew_webhook", takes: renewWebhookBody{}, gives: client.WebhookSecret{}, more: "The old one ends at once."},
+		{route: "POST /api/pause_webhook", takes: webhookBody{}},
+		{route: "POST /api/resume_webhook", takes: webhookBody{}},
+		{route: "POST /api/remove_webhook", takes: webhookBody{}, more: "Its runs go on."},
+		{route: "POST /hooks/{webhook}", query: hookQuery{}, takes: content("*/*"), gives: calledDoc{},
+			more: "It needs the secret of the webhook or a signature, and no token. The body is JSON, a form or a text. The status is 202 if the answer does not have the end of the run."},
+	}},
 	{"Deployments", []exchange{
 		{route: "GET /topics/workspaces/{workspace}/deployments", query: readQuery{}, gives: map[string]client.Deployment{}},
 		{route: "POST /api/deploy", takes: deployBody{}, gives: client.Deployed{},

@@ -228,7 +228,10 @@ func query(r *http.Request, name string) (string, error) {
 func (s *Server) decideFor(w http.ResponseWriter, r *http.Request, req scheduler.Request) (scheduler.Answer, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTime)
 	defer cancel()
-	reply, err := s.State.Decide(ctx, &scheduler.Asked{By: PrincipalOf(ctx), Request: req})
+	if _, proven := req.(*scheduler.CallWebhook); !proven { // which has a secret in the place of a principal
+		req = &scheduler.Asked{By: PrincipalOf(ctx), Request: req}
+	}
+	reply, err := s.State.Decide(ctx, req)
 	if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
 		return scheduler.Answer{}, &Error{Code: CodeNoQuorum, Message: "no majority of the voting nodes decided on this in time; it may still be decided",
 			Hint: "repeat it with the same requestId"}

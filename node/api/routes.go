@@ -72,6 +72,14 @@ var routes = []route{
 	{"POST", "/api/create_alert", permAdmin, (*Server).createAlert, "tell people when something goes wrong"},
 	{"POST", "/api/test_alert", permAdmin, (*Server).testAlert, "send a notice that says that it is a test"},
 	{"POST", "/api/delete_alert", permAdmin, (*Server).deleteAlert, "delete an alert"},
+	{"GET", "/topics/workspaces/{workspace}/webhooks", permRead, (*Server).webhooks, "the webhooks with their latest calls, without their secrets"},
+	{"POST", "/api/add_webhook", permOperate, (*Server).addWebhook, "give a workflow an address at which a request starts it"},
+	{"POST", "/api/update_webhook", permOperate, (*Server).updateWebhook, "change what a webhook starts, and how"},
+	{"POST", "/api/renew_webhook", permOperate, (*Server).renewWebhook, "give a webhook a new secret"},
+	{"POST", "/api/pause_webhook", permOperate, (*Server).pauseWebhook, "have a webhook refuse requests"},
+	{"POST", "/api/resume_webhook", permOperate, (*Server).resumeWebhook, "end the pause of a webhook"},
+	{"POST", "/api/remove_webhook", permOperate, (*Server).removeWebhook, "remove a webhook"},
+	{"POST", hookPath + "{webhook}", permOpen, (*Server).callWebhook, "start the workflow of a webhook"},
 	{"POST", "/api/rotate_epoch", permSuper, (*Server).rotate, "does nothing, and is here for scripts of Coflux 0.11"},
 	{"POST", "/api/rotate_logs", permSuper, (*Server).rotate, "does nothing, and is here for scripts of Coflux 0.11"},
 	{"POST", "/api/get_input", permRead, (*Server).getInput, "a question, and its answer if there is one"},
@@ -139,7 +147,7 @@ func (s *Server) mux() http.Handler {
 	for path, methods := range byPath {
 		mux.Handle(path, s.serve(dispatch(methods)))
 	}
-	for _, prefix := range []string{"/api/", "/topics/", "/debug/"} {
+	for _, prefix := range []string{"/api/", "/topics/", "/debug/", hookPath} {
 		mux.Handle(prefix, s.serve(unknownPath))
 	}
 	if s.Page != nil {

@@ -64,6 +64,8 @@ func (m *memory) furnish(workspace, word string) things {
 		m.must(&scheduler.PutAlert{Workspace: about, Name: name, On: []string{scheduler.AlertFailed}, To: m.secrets.Seal(about, AlertSecret(name), "https://localhost/"+word)})
 	}
 	m.must(&scheduler.SetSecret{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, name, word)})
+	hook := m.must(&scheduler.AddWebhook{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, sealedAs(name), plain["secret"].(string)),
+		Terms: state.WebhookTerms{Module: module, Target: word + "_flow", PerMinute: 1000, MaxSize: 1000}}).Webhook
 	m.must(&scheduler.PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: module, Target: word + "_flow", Cron: "@daily"}})
 	for i, bundle := range []string{"aa", "bb"} {
 		m.must(&scheduler.Deploy{Workspace: w, Name: name, Expects: i, BlobKey: bundle, Imports: []string{word}, Modules: []scheduler.ModuleManifest{{Module: word}}})
@@ -84,7 +86,8 @@ func (m *memory) furnish(workspace, word string) things {
 		"workspaceId": w, "workspace": workspace, "baseId": base, "workspaces": w, "module": module, "moduleName": module, "target": word + "_flow", "workflow": module + "/" + word + "_flow",
 		"runId": root.RunID, "run": root.RunID, "runIds": []any{root.RunID}, "stepId": root.RunID + ":1", "step": "1", "executionId": execution, "execution": execution,
 		"streamId": stream, "stream": stream, "inputId": questions[0], "input": questions[0], "asset": m.asset(session, execution, word),
-		"name": name, "query": "flows", "sessionId": worker, "worker": worker, "node": "n-" + workspace, "key": key, "keys": []any{key}, "content": string(content), "bundle": key, "externalId": id, "token": token,
+		"webhook": hook,
+		"name":    name, "query": "flows", "sessionId": worker, "worker": worker, "node": "n-" + workspace, "key": key, "keys": []any{key}, "content": string(content), "bundle": key, "externalId": id, "token": token,
 	}
 }
 
@@ -105,6 +108,7 @@ func (m *memory) asset(session, execution, name string) string {
 // plain are fields that name nothing in a workspace.
 var plain = things{
 	"arguments": []any{}, "modules": []any{"new"}, "on": []any{"failed"}, "to": "https://localhost", "url": "https://localhost/issuer",
+	"secret": "correct horse battery staple",
 	"grants": []any{map[string]any{"role": "read"}},
 }
 
@@ -123,6 +127,8 @@ var oneOf = map[string]things{
 	"POST /api/create_workspace": {"name": "new"},
 	"POST /api/deploy":           {"name": "new"},
 	"POST /api/create_alert":     {"name": "new"},
+	"POST /api/add_webhook":      {"name": "new"},
+	"POST /hooks/{webhook}":      {"secret": nil},
 }
 
 // question is a request to a route, with the body as a text.
@@ -159,11 +165,11 @@ func (a *asker) ask() question {
 	if len(query) > 0 {
 		path += "?" + query.Encode()
 	}
-	if kind, raw := e.takes.(content); raw && kind != "" {
+	if kind, raw := e.takes.(content); raw && kind != "" && kind != "*/*" {
 		text, _ := a.value("content").(string)
 		return question{a.route.method, path, text}
 	}
-	if e.takes == nil {
+	if e.takes == nil || e.takes == content("*/*") {
 		return question{a.route.method, path, ""}
 	}
 	body, err := json.Marshal(a.fields(fieldsOf(e.takes)))

@@ -18,6 +18,9 @@ func newActor(v *state.View, creator string) *client.Actor {
 	if user, ok := scheduler.UserOf(creator); ok {
 		return &client.Actor{Type: "user", ExternalID: user, Name: name}
 	}
+	if hook, ok := scheduler.WebhookOf(creator); ok {
+		return &client.Actor{Type: "webhook", ExternalID: hook, Name: name}
+	}
 	return &client.Actor{Type: "token", ExternalID: creator, Name: name}
 }
 

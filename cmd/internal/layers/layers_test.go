@@ -20,7 +20,7 @@ const module = "github.com/coflux-mesh/coflux"
 // all packages below. The sentence above a row says what the package does.
 var may = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
-	"cmd/coflux":         {"node/brief", "node/usertext", "node/modules", "node/worker", "node/api/client", "consensus/trust", "node/backup", "node/recovery", "node/bundle", "node/environment", "node/schema", "node/similar", "node/visible", "pyexec", "pyexec/interpreter", "pyexec/supervisor", "scheduler/cron", "cmd/internal/..."},
+	"cmd/coflux":         {"node/render", "node/brief", "node/usertext", "node/modules", "node/worker", "node/api/client", "consensus/trust", "node/backup", "node/recovery", "node/bundle", "node/environment", "node/schema", "node/similar", "node/visible", "pyexec", "pyexec/interpreter", "pyexec/supervisor", "scheduler/cron", "cmd/internal/..."},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their errors, transport to ask the mesh about a damaged node,
 	// and trust to recognise tokens.
@@ -65,7 +65,7 @@ var may = map[string][]string{
 	// For tests.
 	"node/planted": nil,
 	// Answers HTTP requests; bundle, environment: what a client can mend.
-	"node/api": {"node/archive", "node/costs", "node/audit", "node/brief", "node/notify", "node/openid", "node/api/client", "scheduler", "scheduler/cron", "consensus/state", "consensus/trust", "node/asset", "node/blob", "node/bundle", "node/environment", "node/journal", "node/schema", "node/similar", "node/visible"},
+	"node/api": {"node/render", "node/webhook", "node/archive", "node/costs", "node/audit", "node/brief", "node/notify", "node/openid", "node/api/client", "scheduler", "scheduler/cron", "consensus/state", "consensus/trust", "node/asset", "node/blob", "node/bundle", "node/environment", "node/journal", "node/schema", "node/similar", "node/visible"},
 	// Speaks HTTP with a node, and defines the documents.
 	"node/api/client": {"consensus/trust"},
 	// The web page.
@@ -106,7 +106,9 @@ var may = map[string][]string{
 	// Sends alerts.
 	"node/notify": {"scheduler", "node/visible"},
 	// Logins with a provider.
-	"node/openid": nil,
+	"node/openid":  nil,
+	"node/webhook": nil,
+	"node/render":  {"node/api/client", "node/visible"},
 	// Regular expressions that cannot take long.
 	"node/pattern": nil,
 	// Carries log lines to the journals of several nodes, and reads them all.

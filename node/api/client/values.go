@@ -51,8 +51,8 @@ type ExecRef struct {
 
 // Actor is who did something.
 type Actor struct {
-	Type       string `json:"type"`           // token, or user: a person for whom an OpenID provider vouches
-	ExternalID string `json:"externalId"`     // the id of the token, or the claim sub
+	Type       string `json:"type"`           // token, webhook, or user: a person for whom an OpenID provider vouches
+	ExternalID string `json:"externalId"`     // the id of the token, the name of the webhook, or the claim sub
 	Name       string `json:"name,omitempty"` // of the token, or of the person who has it
 }
 

@@ -1,0 +1,117 @@
+package e2e
+
+import (
+	"bytes"
+	"crypto/hmac"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+type madeWebhook struct{ Path, Address, Secret, AddressWithSecret string }
+
+// sendForm posts a form, again while the mesh has no leader, and gives the answer.
+func (m *mesh) sendForm(address, form string, status int, header ...string) (answer string) {
+	m.t.Helper()
+	await(m.t, patience, func() string {
+		r, err := http.NewRequestWithContext(m.t.Context(), http.MethodPost, address, strings.NewReader(form))
+		if err != nil {
+			m.t.Fatal(err)
+		}
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		for i := 0; i < len(header); i += 2 {
+			r.Header.Set(header[i], header[i+1])
+		}
+		res, err := m.transport.RoundTrip(r)
+		if err != nil {
+			return err.Error()
+		}
+		defer res.Body.Close()
+		text, _ := io.ReadAll(res.Body)
+		if answer = string(text); res.StatusCode == http.StatusServiceUnavailable {
+			return answer
+		}
+		if res.StatusCode != status {
+			m.t.Errorf("%d %s, want %d", res.StatusCode, answer, status)
+		}
+		return ""
+	})
+	return answer
+}
+
+// TestWebhooks does what the documentation says, through a proxy that has the mesh below a path. A delivery is still known when the node that
+// took it is dead, and no file has a secret.
+func TestWebhooks(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	page, err := os.ReadFile("../../../node/docs/webhooks.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := newMesh(t)
+	for _, block := range regexp.MustCompile("(?s)```python (\\w+)[^\n]*\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+		m.write(block[1]+".py", block[2])
+	}
+	for range 3 {
+		m.add("--repo", "kiosk", "--repo", "ci")
+	}
+	m.ready()
+	first := m.leader()
+	other := m.others(first)[0]
+	proxy := httptest.NewServer(http.StripPrefix("/flows", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: other.host()})))
+	defer proxy.Close()
+
+	orders := document[madeWebhook](other, "--host", proxy.URL+"/flows/", "webhooks", "add", "orders", "kiosk/order", "--wait", "1m")
+	if got := m.sendForm(orders.Address, "item=tea&count=3", 200, "Authorization", "Bearer "+orders.Secret, "Idempotency-Key", "1"); !strings.Contains(got, `"result":{"item":"tea","total":12}`) {
+		t.Error(got)
+	}
+	renewed := document[madeWebhook](other, "webhooks", "renew", "orders")
+	m.sendForm(orders.AddressWithSecret, "item=tea", 401)
+	other.said(`orders +kiosk/order +active .* refused: the secret in the address is wrong`, "webhooks", "list")
+	other.said("Paused webhook 'orders'", "webhooks", "pause", "orders")
+	m.sendForm(renewed.AddressWithSecret, "item=tea", 409)
+	other.said("Resumed", "webhooks", "resume", "orders")
+	other.said("Updated", "webhooks", "update", "orders", "--max-size", "1K", "--per-minute", "5")
+	m.sendForm(renewed.AddressWithSecret, "item="+strings.Repeat("x", 1024), 413)
+	other.said(`(?s)with the result, within 1m.*5 runs a minute, 1.0KiB.*run R\w+, completed`, "webhooks", "inspect", "orders")
+
+	const secret = "what was typed at GitHub"
+	m.write("secret.txt", secret+"\r\n")
+	pushes := document[madeWebhook](first, "webhooks", "add", "pushes", "ci/build", "--body", "payload", "--header", "event=X-GitHub-Event", "--secret-file", filepath.Join(m.code, "secret.txt"))
+	form := url.Values{"payload": {`{"ref":"refs/heads/main","after":"9f2c","commits":["` + strings.Repeat("x", 100_000) + `"]}`}}.Encode()
+	mac := hmac.New(sha256.New, []byte(secret))
+	_, _ = mac.Write([]byte(form))
+	signed := []string{"X-Hub-Signature-256", fmt.Sprintf("sha256=%x", mac.Sum(nil)), "X-GitHub-Event", "push", "X-GitHub-Delivery", "1"}
+	run := regexp.MustCompile(`R\w+`).FindString(m.sendForm(pushes.Address, form, 202, signed...))
+	other.said("building 9f2c", "runs", "result", run)
+	first.killed()
+	if got := m.sendForm("http://"+other.host()+pushes.Path, form, 202, signed...); !strings.Contains(got, run+`","repeated":true`) {
+		t.Errorf("%s, after %s", got, run)
+	}
+	other.said("Removed", "webhooks", "remove", "pushes")
+	m.sendForm("http://"+other.host()+pushes.Path, form, 404, signed...)
+	other.said("webhook orders", "audit")
+
+	_ = filepath.WalkDir(m.dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() || entry.Name() == "secret.txt" {
+			return nil // files come and go
+		}
+		content, _ := os.ReadFile(path)
+		for _, text := range []string{orders.Secret, renewed.Secret, secret} {
+			if bytes.Contains(content, []byte(strings.TrimSuffix(text, "="))) {
+				t.Errorf("%s has a secret", path)
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,183 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/webhook"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// hookPath begins the addresses of webhooks. Their secret is never a part of the path, so logs may have that.
+const hookPath = "/hooks/"
+
+// callWebhook starts the workflow of a webhook for a sender that knows its secret.
+func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
+	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	defer cancel()
+	reading, err := s.State.Read(ctx, false)
+	if err != nil {
+		return err
+	}
+	h := reading.View.WebhookAt(r.PathValue("webhook"))
+	if h == nil {
+		return &Error{Code: scheduler.CodeNotFound, Message: "there is no webhook at this address", Hint: "'coflux webhooks list' shows the addresses"}
+	}
+	noteOf(r).about("workspaceId", h.Workspace)
+	noteOf(r).about("name", h.Name)
+	now := max(reading.View.Time(), time.Now().UnixMilli())
+	answer, err := s.deliver(w, r, reading.View, h, now)
+	if err == nil {
+		return s.answerCall(w, r, h, answer)
+	}
+	if after, ok := asError(err).Details.(map[string]string); ok && after["retryAfter"] != "" {
+		w.Header().Set("Retry-After", after["retryAfter"])
+	}
+	undecided := isForOthers(err) || asError(err).Code == CodeNoQuorum // which is no refusal
+	if !undecided && now >= h.RefusedAt+scheduler.RefusalPause {
+		s.noteRefusal(r.Context(), h, asError(err))
+	}
+	return err
+}
+
+// noteRefusal keeps the reason for people. The sender hears it in any case.
+func (s *Server) noteRefusal(ctx context.Context, h *state.Webhook, e *Error) {
+	const most = 300
+	why := e.Message
+	if len(why) > most {
+		why = strings.ToValidUTF8(why[:most], "") + "..."
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTime)
+	defer cancel()
+	if _, err := s.State.Decide(ctx, &scheduler.NoteRefusal{Webhook: h.ID, Why: why}); err != nil {
+		s.Logger.Warn("the refusal by a webhook could not be noted", "webhook", h.Name, "refusal", e.Code, "error", err)
+	}
+}
+
+// deliver checks a request, and has the leader decide on it.
+func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, h *state.Webhook, now int64) (scheduler.Answer, error) {
+	data, err := s.provenBody(w, r, h)
+	if err != nil {
+		return scheduler.Answer{}, err
+	}
+	noteOf(r).by(scheduler.Principal{Name: scheduler.WebhookCreator(h.Name)})
+	q := &scheduler.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: webhook.Delivery(r.Header), Ping: webhook.IsPing(r.Header), Module: h.Terms.Module, Target: h.Terms.Target}
+	// A delivery that is about to be forgotten gets its arguments, in case it is new to the leader.
+	if !q.Ping && scheduler.Delivered(v, h, q.Delivery, now+scheduler.RequestWindow) == "" {
+		if err := scheduler.WebhookCloses(h, now); err != nil { // before any blob is stored
+			return scheduler.Answer{}, err
+		}
+		if q.Arguments, err = s.hookArguments(r, h, data); err != nil {
+			return scheduler.Answer{}, err
+		}
+	}
+	return s.decideOnce(w, r, q, &q.RequestID)
+}
+
+// provenBody reads the body of a request whose sender knows the secret.
+func (s *Server) provenBody(w http.ResponseWriter, r *http.Request, h *state.Webhook) ([]byte, error) {
+	secret, err := s.Secrets.Open(h.Workspace, sealedAs(h.Name), h.Sealed)
+	if err != nil {
+		return nil, lockedWebhook()
+	}
+	body := sync.OnceValues(func() ([]byte, error) {
+		control := http.NewResponseController(w)
+		_ = control.SetReadDeadline(time.Now().Add(replyTime))
+		data, err := io.ReadAll(http.MaxBytesReader(w, r.Body, h.Terms.MaxSize))
+		_ = control.SetWriteDeadline(time.Now().Add(replyTime))
+		switch {
+		case errors.As(err, new(*http.MaxBytesError)):
+			return nil, &Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("the body has more than the %d bytes that the webhook takes", h.Terms.MaxSize),
+				Hint: "send less, or raise the limit with 'coflux webhooks update --max-size'"}
+		case err != nil:
+			w.Header().Set("Connection", "close")
+			return nil, &Error{Code: scheduler.CodeBadRequest, Message: "the body did not arrive"}
+		}
+		_ = control.SetReadDeadline(time.Time{})
+		r.Body = io.NopCloser(bytes.NewReader(data)) // for passOn
+		return data, nil
+	})
+	switch err := webhook.Prove(r, secret, time.Now(), body); {
+	case errors.As(err, new(*Error)):
+		return nil, err
+	case err != nil:
+		return nil, &Error{Code: scheduler.CodeUnauthorized, Message: err.Error(), Hint: "give the sender the secret of the webhook; 'coflux webhooks renew' makes a new one"}
+	}
+	return body()
+}
+
+// hookArguments makes the arguments of a run, which are checked like those of any submission.
+func (s *Server) hookArguments(r *http.Request, h *state.Webhook, data []byte) (values []state.Value, err error) {
+	sub := &submission{SubmitRun: scheduler.SubmitRun{Workspace: h.Workspace, Module: h.Terms.Module, Target: h.Terms.Target}}
+	if sub.named, err = namedArguments(h.Terms, r.Header, data); err != nil {
+		return nil, err
+	}
+	if _, err := s.useChanges(r.Context(), sub); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	defer cancel()
+	arguments, err := s.bind(ctx, sub)
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == scheduler.CodeBadRequest && h.Terms.Body == "" && strings.Contains(e.Message, " has no parameter ") {
+		e.Hint += "; with 'coflux webhooks update --body PARAMETER', one parameter gets the whole body"
+	}
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel = context.WithTimeout(r.Context(), replyTime/2)
+	defer cancel()
+	for _, a := range arguments {
+		if len(a.beside.References) > 0 {
+			return nil, &Error{Code: scheduler.CodeForbidden, Message: "the sender of a webhook cannot name files of the mesh", Hint: "submit the workflow with a token"}
+		}
+		v, err := s.store(ctx, a)
+		if err != nil {
+			return nil, err
+		}
+		values = append(values, v)
+	}
+	return values, nil
+}
+
+// namedArguments gives the parameters what a request has for them.
+func namedArguments(t state.WebhookTerms, header http.Header, data []byte) (map[string]argument, error) {
+	body, err := webhook.Parse(header, data)
+	if err != nil {
+		return nil, &Error{Code: scheduler.CodeBadRequest, Message: err.Error()}
+	}
+	var fields map[string]json.RawMessage
+	switch {
+	case body.JSON == nil:
+	case t.Body != "":
+		fields, body.Form = map[string]json.RawMessage{t.Body: body.JSON}, nil
+	case json.Unmarshal(body.JSON, &fields) != nil:
+		return nil, &Error{Code: scheduler.CodeBadRequest, Message: "the body is neither a JSON object nor a form, so it names no arguments",
+			Hint: "with 'coflux webhooks update --body PARAMETER', one parameter gets the whole body"}
+	}
+	named := map[string]argument{}
+	for name, text := range fields {
+		if _, taken := t.Headers[name]; taken {
+			return nil, &Error{Code: scheduler.CodeBadRequest, Message: "the body has a field " + quoted(name) + ", but that argument comes from a header"}
+		}
+		if typed := body.Form[name]; len(typed) == 1 {
+			named[name] = argument{typed: &typed[0]}
+		} else if named[name], err = wrap(text); err != nil {
+			return nil, &Error{Code: scheduler.CodeBadRequest, Message: "the body is " + err.Error()}
+		}
+	}
+	for parameter, name := range t.Headers {
+		if text := header.Get(name); text != "" {
+			named[parameter] = argument{typed: &text}
+		}
+	}
+	return named, nil
+}

@@ -1,0 +1,246 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/webhook"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// The usual limits of a webhook, and their bounds. GitHub sends at most 25 MB.
+const (
+	usualPerMinute, mostPerMinute = 60, 6000
+	usualHookSize, mostHookSize   = 1 << 20, 25 << 20
+	leastHookSecret               = 16
+)
+
+var (
+	headerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,100}$`)
+	// hookSecret is a secret that a header can carry.
+	hookSecret = form{regexp.MustCompile(`^[!-~]([ -~]*[!-~])?$`), "letters, digits and signs of ASCII, without spaces at the ends"}
+)
+
+// sealedAs names the secret of a webhook among the things that are encrypted.
+func sealedAs(name string) string { return "webhook " + name }
+
+func (s *Server) webhooks(w http.ResponseWriter, r *http.Request) error {
+	id := r.PathValue("workspace")
+	reading, err := s.readWorkspace(w, r, id)
+	if err != nil {
+		return err
+	}
+	docs := []client.Webhook{}
+	for h := range reading.View.Webhooks(id) {
+		docs = append(docs, s.newWebhookDoc(reading.View, h))
+	}
+	writeJSON(w, http.StatusOK, docs)
+	return nil
+}
+
+func (s *Server) newWebhookDoc(v *state.View, h *state.Webhook) client.Webhook {
+	t := h.Terms
+	doc := client.Webhook{Name: h.Name, Path: hookPath + h.ID, Module: t.Module, Target: t.Target, Body: client.OrNil(t.Body), Headers: map[string]string{},
+		Wait: t.Wait, PerMinute: t.PerMinute, MaxSize: t.MaxSize, RenewedAt: h.SetAt, RenewedBy: client.OrNil(h.SetBy), PausedAt: timeOrNil(h.PausedAt), PausedBy: client.OrNil(h.PausedBy),
+		CalledAt: timeOrNil(h.UsedAt), Outcome: client.OrNil(h.Outcome), RunID: client.OrNil(h.Run), RefusedAt: timeOrNil(h.RefusedAt), Refusal: client.OrNil(h.Refusal)}
+	maps.Copy(doc.Headers, t.Headers)
+	if run, ok := seeRun(v, h.Workspace, h.Run); ok {
+		doc.Status = client.OrNil(runStatus(run.latest(v, 1)))
+	}
+	if !s.Secrets.Opens(h.Sealed) {
+		doc.Trouble = client.OrNil(lockedWebhook().Message)
+	} else if err := s.checkTerms(v, h.Workspace, t); err != nil {
+		doc.Trouble = client.OrNil(asError(err).Message)
+	}
+	return doc
+}
+
+func lockedWebhook() *Error {
+	return &Error{Code: scheduler.CodeUnavailable, Message: "the webhook needs a new secret, because its secret was encrypted by another mesh", Hint: "'coflux webhooks renew' makes one"}
+}
+
+// parseTerms changes the terms that a body names.
+func parseTerms(b *body, t *state.WebhookTerms) {
+	if b.has("module") || b.has("target") || t.Module == "" {
+		t.Module, t.Target = b.required("module", moduleName, maxName), b.required("target", targetName, maxName)
+	}
+	b.into("body", &t.Body)
+	if b.has("headers") {
+		t.Headers = nil // the old ones belong to a row
+		b.into("headers", &t.Headers)
+	}
+	for parameter, header := range t.Headers.Sorted() {
+		switch {
+		case !headerName.MatchString(header):
+			b.wrong("headers", "invalid", quoted(header)+" is not the name of a header")
+		case webhook.IsCredential(header):
+			b.wrong("headers", "invalid", "the header "+header+" cannot be an argument, because everybody who sees the run could then call the webhook")
+		case parameter == t.Body:
+			b.wrong("headers", "invalid", "the parameter "+quoted(parameter)+" cannot get both the body and a header")
+		}
+	}
+	if b.into("wait", &t.Wait); t.Wait < 0 || t.Wait > maxAwait {
+		b.wrong("wait", "invalid", "the answer of a webhook waits for at most five minutes")
+	}
+	if b.into("perMinute", &t.PerMinute); t.PerMinute < 1 || t.PerMinute > mostPerMinute {
+		b.wrong("perMinute", "invalid", fmt.Sprintf("the limit of a webhook is 1 to %d runs a minute", mostPerMinute))
+	}
+	if b.into("maxSize", &t.MaxSize); t.MaxSize < 1 || t.MaxSize > mostHookSize {
+		b.wrong("maxSize", "invalid", fmt.Sprintf("the limit of a body is 1 byte to %d MiB", mostHookSize>>20))
+	}
+}
+
+// checkTerms refuses terms with which no request could start a run.
+func (s *Server) checkTerms(v *state.View, workspace string, t state.WebhookTerms) error {
+	var f client.Definition
+	if row := v.Workflow(workspace, t.Module, t.Target); row == nil || json.Unmarshal(row.Definition, &f) != nil {
+		return s.noWorkflow(v, workspace, t.Module, t.Target)
+	}
+	refuse := func(message string) error {
+		return &Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "it is " + signature(t.Target, f.Parameters)}
+	}
+	given := slices.Sorted(maps.Keys(t.Headers))
+	if t.Body != "" {
+		given = append(given, t.Body)
+	}
+	for _, name := range given {
+		if !slices.ContainsFunc(f.Parameters, func(p client.Parameter) bool { return p.Name == name }) {
+			return refuse(fmt.Sprintf("%s has no parameter %s", t.Target, quoted(name)))
+		}
+	}
+	for _, p := range f.Parameters {
+		if t.Body != "" && p.Default == nil && !p.Optional && !slices.Contains(given, p.Name) {
+			return refuse(fmt.Sprintf("the parameter %s of %s needs a default or a header, because the whole body goes to %s", p.Name, t.Target, t.Body))
+		}
+	}
+	return nil
+}
+
+// newHookSecret encrypts the secret that a body has, or a new one.
+func (s *Server) newHookSecret(b *body, workspace, name string) []byte {
+	secret := b.text("secret", hookSecret, 1000)
+	if !b.has("secret") {
+		secret = webhook.NewSecret()
+	} else if len(secret) < leastHookSecret {
+		b.wrong("secret", "invalid", fmt.Sprintf("the secret of a webhook has at least %d characters, so that nobody guesses it", leastHookSecret))
+	}
+	return s.Secrets.Seal(workspace, sealedAs(name), secret)
+}
+
+func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request) error {
+	b, err := readBody(w, r)
+	if err != nil {
+		return err
+	}
+	q := &scheduler.AddWebhook{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Name: b.required("name", plainText, maxName),
+		Terms: state.WebhookTerms{PerMinute: usualPerMinute, MaxSize: usualHookSize}}
+	parseTerms(b, &q.Terms)
+	q.Sealed = s.newHookSecret(b, q.Workspace, q.Name)
+	if err := b.err(); err != nil {
+		return err
+	}
+	reading, err := s.readWorkspace(w, r, q.Workspace)
+	if err != nil {
+		return err
+	}
+	if err := s.checkTerms(reading.View, q.Workspace, q.Terms); err != nil {
+		return err
+	}
+	answer, err := s.decideOnce(w, r, q, &q.RequestID)
+	if err != nil {
+		return err
+	}
+	return s.tellSecret(w, q.Workspace, q.Name, answer)
+}
+
+// tellSecret answers with the secret that the decision has. For a repeated request, that is not the one that was just made.
+func (s *Server) tellSecret(w http.ResponseWriter, workspace, name string, answer scheduler.Answer) error {
+	if answer.Webhook == "" {
+		return notFound("webhook", name)
+	}
+	secret, err := s.Secrets.Open(workspace, sealedAs(name), []byte(answer.Sealed))
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, client.WebhookSecret{Name: name, Path: hookPath + answer.Webhook, Secret: secret})
+	return nil
+}
+
+// readChange reads a request about a webhook that exists.
+func readChange(w http.ResponseWriter, r *http.Request) (*body, *scheduler.ChangeWebhook, error) {
+	b, err := readBody(w, r)
+	if err != nil {
+		return nil, nil, err
+	}
+	q := &scheduler.ChangeWebhook{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Name: b.required("name", plainText, maxName)}
+	return b, q, b.err()
+}
+
+func (s *Server) updateWebhook(w http.ResponseWriter, r *http.Request) error {
+	b, q, err := readChange(w, r)
+	if err != nil {
+		return err
+	}
+	reading, err := s.readWorkspace(w, r, q.Workspace)
+	if err != nil {
+		return err
+	}
+	h := reading.View.Webhook(q.Workspace, q.Name)
+	if h == nil {
+		return notFound("webhook", q.Name)
+	}
+	terms := h.Terms
+	if parseTerms(b, &terms); b.err() != nil {
+		return b.err()
+	}
+	if err := s.checkTerms(reading.View, q.Workspace, terms); err != nil {
+		return err
+	}
+	q.Terms = &terms
+	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+}
+
+func (s *Server) renewWebhook(w http.ResponseWriter, r *http.Request) error {
+	b, q, err := readChange(w, r)
+	if err != nil {
+		return err
+	}
+	q.Sealed = s.newHookSecret(b, q.Workspace, q.Name)
+	answer, err := s.decideInWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+	if err != nil {
+		return err
+	}
+	return s.tellSecret(w, q.Workspace, q.Name, answer)
+}
+
+func (s *Server) pauseWebhook(w http.ResponseWriter, r *http.Request) error {
+	return s.setWebhookPaused(w, r, true)
+}
+
+func (s *Server) resumeWebhook(w http.ResponseWriter, r *http.Request) error {
+	return s.setWebhookPaused(w, r, false)
+}
+
+func (s *Server) setWebhookPaused(w http.ResponseWriter, r *http.Request, paused bool) error {
+	b, q, err := readChange(w, r)
+	if err != nil {
+		return err
+	}
+	q.Paused = &paused
+	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+}
+
+func (s *Server) removeWebhook(w http.ResponseWriter, r *http.Request) error {
+	b, named, err := readChange(w, r)
+	if err != nil {
+		return err
+	}
+	q := &scheduler.RemoveWebhook{RequestID: named.RequestID, Workspace: named.Workspace, Name: named.Name}
+	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+}

@@ -1,0 +1,259 @@
+package api
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/vault"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/oklog/ulid/v2"
+)
+
+// hooked is a node with the webhook "orders" of order(item: str, count: int = 1).
+type hooked struct {
+	*memory
+	client.WebhookSecret
+	s         *Server
+	workspace string
+}
+
+func newHooked(t *testing.T, terms string) *hooked {
+	h := &hooked{memory: newMemory(t)}
+	h.s, h.workspace = h.server(nil)
+	h.register(h.workspace, "shop", map[string]client.Definition{"order": {Parameters: []client.Parameter{
+		{Name: "item"}, {Name: "count", Default: new("1"), Schema: json.RawMessage(`{"type":"integer"}`)}}}})
+	h.WebhookSecret = decodeReply[client.WebhookSecret](t, h.manage("add", `,"module":"shop","target":"order"`+terms))
+	return h
+}
+
+func (h *hooked) manage(how, fields string) *httptest.ResponseRecorder {
+	return ask(h.s, "POST", "/api/"+how+"_webhook", `{"workspaceId":"`+h.workspace+`","name":"orders"`+fields+`}`)
+}
+
+func (h *hooked) call(body string, header ...string) *httptest.ResponseRecorder {
+	return ask(h.s, "POST", h.Path+"?secret="+h.Secret, body, header...)
+}
+
+func (h *hooked) runs() []*state.Run {
+	return slices.Collect(h.store.View().RunsByWorkspace(h.workspace, 0, ""))
+}
+
+func (h *hooked) listed() client.Webhook {
+	var all []client.Webhook
+	if err := json.Unmarshal(ask(h.s, "GET", "/topics/workspaces/"+h.workspace+"/webhooks", "").Body.Bytes(), &all); err != nil || len(all) != 1 {
+		h.t.Fatal(all, err)
+	}
+	return all[0]
+}
+
+func (h *hooked) says(rep *httptest.ResponseRecorder, status int, text string) {
+	h.t.Helper()
+	if rep.Code != status || !strings.Contains(rep.Body.String(), text) {
+		h.t.Errorf("%d %s, want %d with %s", rep.Code, rep.Body, status, text)
+	}
+}
+
+func TestWebhookArguments(t *testing.T) {
+	t.Parallel()
+	form, text := []string{"Content-Type", "application/x-www-form-urlencoded"}, []string{"Content-Type", "text/plain"}
+	for name, c := range map[string]struct {
+		terms, body string
+		header      []string
+		status      int
+		want        string // the arguments, or a part of the refusal
+	}{
+		"JSON":             {"", `{"count":2,"item":{"a":1.50}}`, nil, 202, `{"type":"dict","items":["a",1.50]} 2`},
+		"form":             {"", `item=tea&count=3`, form, 202, `"tea" 3`},
+		"any host":         {"", `{"item":1}`, []string{"Host", "hooks.example.com", "Origin", "https://shop.example.com"}, 202, `1`},
+		"whole text":       {`,"body":"item"`, `12`, text, 202, `"12"`},
+		"whole form":       {`,"body":"item"`, `item=1`, form, 202, `{"type":"dict","items":["item","1"]}`},
+		"header":           {`,"body":"item","headers":{"count":"X-Count"}`, `[]`, []string{"x-count", "7"}, 202, `[] 7`},
+		"above the usual":  {`,"body":"item","maxSize":2000000`, strings.Repeat("x", maxBody+1), text, 202, ``},
+		"forged header":    {`,"headers":{"count":"X-Count"}`, `{"item":1,"count":2}`, nil, 400, "comes from a header"},
+		"wrong type":       {"", `{"item":1,"count":"x"}`, nil, 400, "has to be a whole number"},
+		"unknown":          {"", `{"item":1,"ref":2}`, nil, 400, "--body PARAMETER"},
+		"empty":            {"", ``, nil, 400, "missing the argument item"},
+		"text, but fields": {"", `tea`, text, 400, "names no arguments"},
+		"large":            {`,"maxSize":10`, `{"item":"tea"}`, nil, 413, "more than the 10 bytes"},
+		"deep":             {`,"body":"item"`, strings.Repeat("[", 200) + strings.Repeat("]", 200), nil, 400, "too deeply"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newHooked(t, c.terms)
+			rep := h.call(c.body, c.header...)
+			if c.status != 202 {
+				if h.says(rep, c.status, c.want); len(h.runs()) > 0 || h.listed().Refusal == nil {
+					t.Errorf("%d runs, and %+v", len(h.runs()), h.listed())
+				}
+				return
+			}
+			if len(h.runs()) != 1 {
+				t.Fatal(rep.Code, rep.Body)
+			}
+			run := h.runs()[0]
+			h.says(rep, 202, run.ID)
+			var got [][]byte
+			for _, a := range h.store.View().Step(state.StepID{Run: run.ID, Number: 1}).Arguments {
+				got = append(got, a.Data)
+			}
+			if text := string(bytes.Join(got, []byte(" "))); text != c.want || run.CreatedBy != "webhook orders" {
+				t.Errorf("%s by %s, want %s", text, run.CreatedBy, c.want)
+			}
+		})
+	}
+}
+
+func TestWebhookTerms(t *testing.T) {
+	t.Parallel()
+	h := newHooked(t, `,"perMinute":5,"headers":{"count":"X-Count"}`)
+	for fields, want := range map[string]string{
+		`"body":"nothing"`: "has no parameter", `"body":"count","headers":{}`: "item of order needs a default", `"body":"count"`: "both",
+		`"headers":{"item":"x-gitlab-token"}`: "cannot be an argument", `"headers":{"item":"a b"}`: "not the name of a header",
+		`"wait":300001`: "five minutes", `"perMinute":0`: "1 to 6000", `"maxSize":30000000`: "25 MiB",
+	} {
+		h.says(h.manage("update", ","+fields), 400, want)
+	}
+	h.says(h.manage("update", `,"module":"shop","target":"ordre"`), 404, "shop/order?")
+	h.says(h.manage("add", `,"module":"shop","target":"order"`), 400, "already")
+	h.says(h.manage("renew", `,"secret":"short"`), 400, "at least 16")
+	h.says(h.manage("update", `,"wait":1000`), 204, "")
+	if got := h.listed(); got.Wait != 1000 || got.PerMinute != 5 || got.Headers["count"] != "X-Count" || got.Path != h.Path || got.Trouble != nil {
+		t.Errorf("%+v", got)
+	}
+	h.must(&scheduler.ArchiveModule{Workspace: h.workspace, Module: "shop"})
+	if h.says(h.call(`{"item":1}`), 404, "shop/order"); h.listed().Trouble == nil {
+		t.Error("the list does not say that the workflow is gone")
+	}
+}
+
+func TestWebhookRepeatsAndLimits(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newHooked(t, `,"perMinute":2`)
+		const order = `{"item":1}`
+		h.says(h.call(`{"zen":"?"}`, "X-GitHub-Event", "ping", "X-GitHub-Delivery", "p"), 200, `"runId":null`)
+		h.says(h.call(order, "X-GitHub-Delivery", "a"), 202, `"repeated":false`)
+		repeated := `{"runId":"` + h.runs()[0].ID + `","repeated":true}`
+		time.Sleep(20 * time.Second)
+		h.says(h.call(order), 202, "")
+		rep := h.call(order, "Idempotency-Key", "b")
+		if h.says(rep, 429, "2 a minute"); rep.Header().Get("Retry-After") != "40" {
+			t.Error(rep.Header())
+		}
+		h.says(h.call("{}", "X-GitHub-Delivery", "a"), 202, repeated)
+		time.Sleep(40 * time.Second)
+		h.says(h.manage("pause", ""), 204, "")
+		h.says(h.call(order, "Idempotency-Key", "b"), 409, "paused")
+		h.says(h.manage("resume", ""), 204, "")
+		h.says(h.call(order, "Idempotency-Key", "b"), 202, `"repeated":false`) // a refused one was not remembered
+		time.Sleep(71 * time.Hour)
+		h.says(h.call(order, "X-GitHub-Delivery", "a"), 202, repeated)
+		if got := h.listed(); len(h.runs()) != 3 || *got.Outcome != "repeated" || *got.Refusal != "the webhook is paused" || *got.Status != "queued" {
+			t.Errorf("%d runs, and %+v", len(h.runs()), got)
+		}
+		time.Sleep(time.Hour)
+		h.says(h.call(order, "X-GitHub-Delivery", "a"), 202, `"repeated":false`)
+	})
+}
+
+// Other nodes accept requests at the same time, so the leader checks again what a node has checked.
+func TestTheLeaderChecksCallsOfWebhooks(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newHooked(t, `,"perMinute":2`)
+		row := h.store.View().Webhook(h.workspace, "orders")
+		decide := func(id, delivery, want string) {
+			t.Helper()
+			reply, err := h.Decide(t.Context(), &scheduler.CallWebhook{RequestID: id, Webhook: row.ID, Sealed: row.Sealed, Delivery: delivery, Module: "shop", Target: "order"})
+			got := fmt.Sprint(len(h.runs()))
+			if reply.Err != nil {
+				got = reply.Err.Code
+			}
+			if err != nil || got != want {
+				t.Errorf("%s, want %s: %v", got, want, err)
+			}
+		}
+		id := func() string { return ulid.Make().String() }
+		first := id()
+		decide(first, "", "1")
+		decide(first, "", "1")
+		decide(id(), "a", "2")
+		decide(id(), "a", "2")
+		decide(id(), "b", "rate_limited")
+		h.manage("pause", "")
+		decide(id(), "b", "paused")
+		h.manage("renew", "")
+		decide(id(), "a", "unauthorized")
+		h.must(&scheduler.ArchiveWorkspace{Workspace: h.workspace})
+		if decide(id(), "a", "not_found"); h.store.View().WebhookAt(row.ID) != nil {
+			t.Error("it outlasts its workspace")
+		}
+	})
+}
+
+func TestWebhookSecrets(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newHooked(t, "")
+		once := `,"requestId":"` + ulid.Make().String() + `"`
+		renewed := decodeReply[client.WebhookSecret](t, h.manage("renew", once))
+		if again := decodeReply[client.WebhookSecret](t, h.manage("renew", once)); again != renewed || renewed.Secret == h.Secret || renewed.Path != h.Path {
+			t.Errorf("%v, then %v and %v", h.WebhookSecret, renewed, again)
+		}
+		before := h.store.Index()
+		for range 20 {
+			h.says(h.call(`{"item":1}`), 401, "is wrong")
+		}
+		if got := h.store.Index() - before; got != 1 || *h.listed().Refusal != "the secret in the address is wrong" {
+			t.Errorf("%d entries, and %+v", got, h.listed())
+		}
+		h.Secret = renewed.Secret
+		_, late := twoNodes(h.memory, h.s)
+		h.says(ask(late, "POST", h.Path, "item=1", "Authorization", "Bearer "+h.Secret, "Content-Type", "application/x-www-form-urlencoded"), 202, "runId")
+		h.says(ask(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 405, "POST")
+
+		other, err := vault.New(bytes.Repeat([]byte{1}, 32))
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.s.Secrets = other
+		if h.says(h.call(`{"item":1}`), 503, "needs a new secret"); h.listed().Trouble == nil {
+			t.Error("the list does not say that the secret is locked")
+		}
+		h.says(h.manage("remove", ""), 204, "")
+		h.says(h.call(`{"item":1}`), 404, "no webhook")
+	})
+}
+
+func TestWebhookAnswersWithTheResult(t *testing.T) {
+	t.Parallel()
+	for want, c := range map[string]struct {
+		status int
+		result *state.Result
+	}{
+		`"result":{"b":[1.50],"a":"2026-01-02"}}`: {200, &state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte(`{"type":"dict","items":["b",{"type":"tuple","items":[1.50]},"a",{"type":"date","value":"2026-01-02"}]}`)}}},
+		`its result cannot be sent`:               {200, &state.Result{Type: state.ResultValue, Value: &state.Value{BlobKey: strings.Repeat("a", 64), Size: 9}}},
+		`ValueError: sold out"`:                   {422, &state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError", Message: "sold out"}}},
+		`"repeated":false}`:                       {202, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHooked(t, `,"wait":60000`)
+			h.openSession("S", "n", "n", workflowTarget("shop", "order"))
+			answered := make(chan *httptest.ResponseRecorder)
+			go func() { answered <- h.call(`{"item":1}`) }()
+			if synctest.Wait(); c.result != nil {
+				h.finish("S", h.runs()[0].ID+":1:1", *c.result)
+			}
+			h.says(<-answered, c.status, want)
+		})
+	}
+}

@@ -1,0 +1,99 @@
+package webhook
+
+import (
+	"encoding/base64"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+)
+
+// The signatures are the examples in the documentation of GitHub and of Standard Webhooks.
+func TestProve(t *testing.T) {
+	t.Parallel()
+	const (
+		phrase, greeting, ofGitHub = "It's a Secret to Everybody", "Hello, World!", "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17"
+		key, numbered, ofStandard  = "whsec_" + "MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", `{"test": 2432232314}`, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
+	)
+	standard := func(id, signature string) map[string]string {
+		return map[string]string{"webhook-id": "msg_p5jXN8AQM9LWM0D4loKWxJe" + id, "webhook-timestamp": "1614265330", "webhook-signature": signature}
+	}
+	for name, c := range map[string]struct {
+		secret, query, body string
+		header              map[string]string
+		late                time.Duration
+		want                string
+	}{
+		"address":            {secret: phrase, query: phrase},
+		"wrong address":      {secret: phrase, query: phrase + "!", want: "in the address is wrong"},
+		"nothing":            {secret: phrase, want: "neither"},
+		"bearer":             {secret: phrase, header: map[string]string{"Authorization": "Bearer " + phrase}},
+		"login of a proxy":   {secret: phrase, query: phrase, header: map[string]string{"Authorization": "Basic eDp5"}},
+		"GitLab's token":     {secret: phrase, header: map[string]string{"X-Gitlab-Token": phrase}},
+		"another token":      {secret: key, header: map[string]string{"X-Gitlab-Token": phrase}, want: "X-Gitlab-Token is wrong"},
+		"GitHub":             {secret: phrase, body: greeting, header: map[string]string{"X-Hub-Signature-256": ofGitHub}},
+		"changed body":       {secret: phrase, body: greeting + "\n", header: map[string]string{"X-Hub-Signature-256": ofGitHub}, want: "another secret"},
+		"standard":           {secret: key, body: numbered, header: standard("k", ofStandard)},
+		"one of several":     {secret: key, body: numbered, header: standard("k", "v1,eA== "+ofStandard+" v1a,eA==")},
+		"changed id":         {secret: key, body: numbered, header: standard("x", ofStandard), want: "another secret"},
+		"old":                {secret: key, body: numbered, header: standard("k", ofStandard), late: 6 * time.Minute, want: "five minutes"},
+		"early":              {secret: key, body: numbered, header: standard("k", ofStandard), late: -6 * time.Minute, want: "five minutes"},
+		"no key":             {secret: phrase, body: numbered, header: standard("k", ofStandard), want: "whsec_"},
+		"a key of their own": {secret: phrase, query: phrase, body: numbered, header: standard("k", ofStandard)},
+	} {
+		r := httptest.NewRequest("POST", "/hooks/H?secret="+url.QueryEscape(c.query), nil)
+		for name, value := range c.header {
+			r.Header.Set(name, value)
+		}
+		err := Prove(r, c.secret, time.Unix(1614265330, 0).Add(c.late), func() ([]byte, error) { return []byte(c.body), nil })
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: %v, want %q", name, err, c.want)
+		}
+	}
+}
+
+func TestNewSecretsFitGitLabAndAddresses(t *testing.T) {
+	t.Parallel()
+	for range 20 {
+		secret := NewSecret()
+		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, "whsec_"))
+		query, _ := url.ParseQuery("secret=" + secret)
+		if err != nil || len(key) != 32 || query.Get("secret") != secret {
+			t.Errorf("%s: %v", secret, err)
+		}
+	}
+}
+
+func TestParse(t *testing.T) {
+	t.Parallel()
+	const form, parts = "application/x-www-form-urlencoded", "--b\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\n1\r\n--b"
+	for _, c := range []struct{ kind, event, body, want string }{
+		{"application/json; charset=utf-8", "", "\uFEFF{\"a\": 1.50}\n", `{"a": 1.50}`},
+		{"application/cloudevents+json", "", `[1]`, `[1]`},
+		{"application/json", "", " ", ""},
+		{"application/json", "", `{"a":`, "the body is not JSON: it goes wrong at byte 5"},
+		{form, "", `{"a":"b&c"}`, `{"a":"b&c"}`},
+		{"", "", `{"a":1}`, `{"a":1}`},
+		{"", "", `hello`, `"hello"`},
+		{"text/plain", "", "12\n", `"12\n"`},
+		{"text/plain", "", "\xff", errEncoding.Error()},
+		{form, "", "a=1&b=x+y&b=%C3%A9\n", `{"a":"1","b":["x y","é"]}`},
+		{form, "", "a=%FF", errEncoding.Error()},
+		{form, "", "a=%", "the body is not a form, although its Content-Type says so"},
+		{form, "push", "payload=%7B%22a%22%3A1%7D", `{"a":1}`},
+		{form, "", "payload=1", `{"payload":"1"}`},
+		{"multipart/form-data; boundary=b", "", parts + "--\r\n", `{"a":"1"}`},
+		{"multipart/form-data; boundary=b", "", strings.TrimSuffix(parts, "--b"), "the body is not a whole form, although its Content-Type says so"},
+	} {
+		body, err := Parse(http.Header{"Content-Type": {c.kind}, "X-Github-Event": {c.event}}, []byte(c.body))
+		got := string(body.JSON)
+		if err != nil {
+			got = err.Error()
+		}
+		if got != c.want {
+			t.Errorf("%q as %q: %s, want %s", c.body, c.kind, got, c.want)
+		}
+	}
+}

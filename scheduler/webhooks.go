@@ -1,0 +1,241 @@
+package scheduler
+
+import (
+	"bytes"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+const (
+	// DeliveryWindow is how long a webhook recognises a delivery, milliseconds. GitHub can repeat those of the last three days.
+	DeliveryWindow = 3 * 24 * 60 * 60 * 1000
+	// RefusalPause is the least time between two refusals that a webhook notes, milliseconds, so that strangers cannot fill the log.
+	RefusalPause = 1000
+	// rateWindow is the minute in which a webhook counts its runs.
+	rateWindow = 60_000
+
+	// CodePaused: the webhook is paused. CodeRateLimited: it has started as many runs as it may in a minute.
+	CodePaused      = "paused"
+	CodeRateLimited = "rate_limited"
+)
+
+// What came of a request that a webhook has accepted.
+const (
+	WebhookStarted  = "started"
+	WebhookRepeated = "repeated"
+	WebhookPinged   = "pinged"
+)
+
+// ofWebhook begins the Creator of the runs that a webhook starts.
+const ofWebhook = "webhook "
+
+// WebhookCreator names a webhook as the maker of runs.
+func WebhookCreator(name string) string { return ofWebhook + name }
+
+// WebhookOf gives the webhook of a Creator, if it is one.
+func WebhookOf(creator string) (name string, ok bool) { return strings.CutPrefix(creator, ofWebhook) }
+
+var webhookName = regexp.MustCompile(`^[\pL\pN_][\pL\pM\pN_.-]{0,63}$`)
+
+// AddWebhook gives a workflow an address. The answer has the Webhook.
+type AddWebhook struct {
+	// RequestID is a ULID: a repeat with the same one changes nothing. May be empty.
+	RequestID       string
+	Workspace, Name string
+	Terms           state.WebhookTerms
+	// Sealed is the secret as the node that was asked has encrypted it.
+	Sealed []byte
+}
+
+func (r *AddWebhook) decide(d *decision) (Answer, error) {
+	return d.changeWebhook(r.RequestID, r.Workspace, r.Name, func(old *state.Webhook) (*state.Webhook, error) {
+		if !webhookName.MatchString(r.Name) {
+			return nil, refuse(CodeBadRequest, "%q cannot be the name of a webhook: it is letters, digits, _, - and dots, at most 64", r.Name)
+		}
+		if old != nil {
+			e := refuse(CodeBadRequest, "there is a webhook %s already", r.Name)
+			e.Hint = "'coflux webhooks update' changes it, and 'coflux webhooks renew' gives it a new secret"
+			return nil, e
+		}
+		id := d.newID("H", 16, func(id string) bool { return d.WebhookAt(id) != nil })
+		h := &state.Webhook{Workspace: r.Workspace, Name: r.Name, ID: id, Terms: r.Terms, Sealed: r.Sealed, SetAt: d.now, SetBy: d.author()}
+		d.Put(h)
+		return h, nil
+	})
+}
+
+// ChangeWebhook changes what is not nil. The answer has the Webhook.
+type ChangeWebhook struct {
+	RequestID, Workspace, Name string // as in AddWebhook
+	Terms                      *state.WebhookTerms
+	Sealed                     []byte
+	Paused                     *bool
+}
+
+func (r *ChangeWebhook) decide(d *decision) (Answer, error) {
+	return d.changeWebhook(r.RequestID, r.Workspace, r.Name, func(old *state.Webhook) (*state.Webhook, error) {
+		if old == nil {
+			return nil, noWebhook(r.Name)
+		}
+		h := *old
+		if r.Terms != nil {
+			h.Terms = *r.Terms
+		}
+		if len(r.Sealed) > 0 {
+			h.Sealed, h.SetAt, h.SetBy = r.Sealed, d.now, d.author()
+		}
+		switch {
+		case r.Paused == nil:
+		case !*r.Paused:
+			h.PausedAt, h.PausedBy = 0, ""
+		case h.PausedAt == 0:
+			h.PausedAt, h.PausedBy = d.now, d.author()
+		}
+		d.Put(&h)
+		return &h, nil
+	})
+}
+
+// RemoveWebhook ends a webhook. Its runs go on.
+type RemoveWebhook struct {
+	RequestID, Workspace, Name string // as in AddWebhook
+}
+
+func (r *RemoveWebhook) decide(d *decision) (Answer, error) {
+	return d.changeWebhook(r.RequestID, r.Workspace, r.Name, func(old *state.Webhook) (*state.Webhook, error) {
+		if old == nil {
+			return nil, noWebhook(r.Name)
+		}
+		d.Delete(old)
+		return old, nil
+	})
+}
+
+func noWebhook(name string) error {
+	return refuse(CodeNotFound, "the workspace has no webhook %s", name)
+}
+
+// changeWebhook decides a change once for each request id. A repeat is answered with the webhook as it is now, if it is still there.
+func (d *decision) changeWebhook(requestID, workspace, name string, how func(old *state.Webhook) (*state.Webhook, error)) (Answer, error) {
+	known, err := d.repeated(requestID)
+	if err != nil {
+		return Answer{}, err
+	}
+	h := d.Webhook(workspace, name)
+	if known != "" {
+		if h == nil || h.ID != known {
+			return Answer{}, nil
+		}
+		return Answer{Webhook: h.ID, Sealed: string(h.Sealed)}, nil
+	}
+	if _, err := d.workspace(workspace); err != nil {
+		return Answer{}, err
+	}
+	if h, err = how(h); err != nil {
+		return Answer{}, err
+	}
+	d.noted(requestID, h.ID)
+	return Answer{Webhook: h.ID, Sealed: string(h.Sealed)}, nil
+}
+
+// CallWebhook starts a run for a request whose sender has shown the secret. The run, its delivery and its count are one change.
+type CallWebhook struct {
+	// RequestID is a ULID: a repeat with the same one is answered with the same run.
+	RequestID string
+	Webhook   string // its id
+	// Sealed is the secret that the node has checked, which may have been replaced since.
+	Sealed []byte
+	// Delivery is the same for a request that its sender repeats; "" if the sender does not say.
+	Delivery string
+	// Ping only asks whether the webhook works.
+	Ping bool
+	// Module and Target are the workflow that the Arguments were made for.
+	Module, Target string
+	Arguments      []state.Value
+}
+
+func (r *CallWebhook) decide(d *decision) (Answer, error) {
+	if run, err := d.seen(r.RequestID); run != "" || err != nil {
+		return Answer{RunID: run}, err
+	}
+	old := d.WebhookAt(r.Webhook)
+	if old == nil || d.archived(old.Workspace) {
+		return Answer{}, refuse(CodeNotFound, "the webhook was removed")
+	}
+	if !bytes.Equal(old.Sealed, r.Sealed) {
+		return Answer{}, refuse(CodeUnauthorized, "the webhook has got a new secret")
+	}
+	h := *old
+	h.UsedAt = d.now
+	if run := Delivered(&d.View, old, r.Delivery, d.now); run != "" {
+		h.Outcome = WebhookRepeated
+		d.Put(&h)
+		return Answer{RunID: run, Repeated: true}, nil
+	}
+	if r.Ping {
+		h.Outcome = WebhookPinged
+		d.Put(&h)
+		return Answer{}, nil
+	}
+	if err := WebhookCloses(old, d.now); err != nil {
+		return Answer{}, err
+	}
+	submit := &SubmitRun{RequestID: r.RequestID, Workspace: h.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments}
+	id, err := submit.start(d, nil)
+	if err != nil {
+		return Answer{}, err
+	}
+	run := *d.Run(id)
+	run.CreatedBy = WebhookCreator(h.Name)
+	d.Put(&run)
+	d.remember(r.RequestID, id)
+	if r.Delivery != "" {
+		d.Put(&state.Request{Kind: state.RequestDelivery, Workspace: h.Workspace, ID: h.ID + r.Delivery, Answer: id, ExpiresAt: d.now + DeliveryWindow})
+	}
+	if d.now >= h.OpenedAt+rateWindow {
+		h.OpenedAt, h.Started = d.now, 0
+	}
+	h.Outcome, h.Run, h.Started = WebhookStarted, id, h.Started+1
+	d.Put(&h)
+	return Answer{RunID: id}, nil
+}
+
+// Delivered gives the run that a delivery has started, "" if it is new.
+func Delivered(v *state.View, h *state.Webhook, delivery string, now int64) string {
+	if k := v.Request(state.RequestDelivery, h.Workspace, h.ID+delivery); k != nil && k.ExpiresAt > now {
+		return k.Answer
+	}
+	return ""
+}
+
+// WebhookCloses says why a webhook starts no run now, nil if it does.
+func WebhookCloses(h *state.Webhook, now int64) error {
+	if h.PausedAt != 0 {
+		return &Error{Code: CodePaused, Message: "the webhook is paused", Hint: "send the request again after 'coflux webhooks resume'"}
+	}
+	if left := h.OpenedAt + rateWindow - now; left > 0 && h.Started >= h.Terms.PerMinute {
+		e := refuse(CodeRateLimited, "the webhook has reached its limit of runs, which is %d a minute", h.Terms.PerMinute)
+		e.Hint = "send the request again later, or raise the limit with 'coflux webhooks update --per-minute'"
+		e.Details = map[string]string{"retryAfter": strconv.FormatInt((left+999)/1000, 10)}
+		return e
+	}
+	return nil
+}
+
+// NoteRefusal tells people why a webhook has refused a request.
+type NoteRefusal struct {
+	Webhook string // its id
+	Why     string
+}
+
+func (r *NoteRefusal) decide(d *decision) (Answer, error) {
+	if old := d.WebhookAt(r.Webhook); old != nil && d.now >= old.RefusedAt+RefusalPause {
+		h := *old
+		h.RefusedAt, h.Refusal = d.now, r.Why
+		d.Put(&h)
+	}
+	return Answer{}, nil
+}
