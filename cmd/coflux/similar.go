@@ -11,6 +11,7 @@ import (
 var otherWords = map[string]string{
 	"run": "submit", "start": "submit", "status": "runs list", "ps": "queue", "stop": "cancel", "kill": "cancel",
 	"show": "inspect", "get": "inspect", "describe": "inspect", "ls": "list", "add": "create", "new": "create", "remove": "delete", "rm": "delete",
+	"create": "add", "delete": "remove",
 }
 
 // runID matches the id of a run.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -47,7 +48,7 @@ func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Web
 	if result != nil && result.Type != state.ResultValue {
 		why := cmp.Or(result.Reason, result.Type.String())
 		if result.Error != nil {
-			why = result.Error.Type + ": " + brief.FirstLine(result.Error.Message)
+			why = strings.TrimPrefix(result.Error.Type, "builtins.") + ": " + brief.FirstLine(result.Error.Message)
 		}
 		return &Error{Code: CodeRunFailed, Message: "the run ended without a result: " + why, Details: map[string]string{"runId": answer.RunID, "status": statusOf(result.Type.String())}}
 	}

@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/render"
+	"github.com/coflux-mesh/coflux/node/schema"
 	"github.com/coflux-mesh/coflux/node/webhook"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -76,7 +79,7 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 		if err := scheduler.WebhookCloses(h, now); err != nil { // before any blob is stored
 			return scheduler.Answer{}, err
 		}
-		if q.Arguments, err = s.hookArguments(r, h, data); err != nil {
+		if q.Arguments, err = s.hookArguments(r, v, h, data); err != nil {
 			return scheduler.Answer{}, err
 		}
 	}
@@ -116,9 +119,9 @@ func (s *Server) provenBody(w http.ResponseWriter, r *http.Request, h *state.Web
 }
 
 // hookArguments makes the arguments of a run, which are checked like those of any submission.
-func (s *Server) hookArguments(r *http.Request, h *state.Webhook, data []byte) (values []state.Value, err error) {
+func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook, data []byte) (values []state.Value, err error) {
 	sub := &submission{SubmitRun: scheduler.SubmitRun{Workspace: h.Workspace, Module: h.Terms.Module, Target: h.Terms.Target}}
-	if sub.named, err = namedArguments(h.Terms, r.Header, data); err != nil {
+	if sub.named, err = namedArguments(h.Terms, parametersOf(v, h), r.Header, data); err != nil {
 		return nil, err
 	}
 	if _, err := s.useChanges(r.Context(), sub); err != nil {
@@ -139,17 +142,54 @@ func (s *Server) hookArguments(r *http.Request, h *state.Webhook, data []byte) (
 		if len(a.beside.References) > 0 {
 			return nil, &Error{Code: scheduler.CodeForbidden, Message: "the sender of a webhook cannot name files of the mesh", Hint: "submit the workflow with a token"}
 		}
-		v, err := s.store(ctx, a)
+		value, err := s.store(ctx, a)
 		if err != nil {
 			return nil, err
 		}
-		values = append(values, v)
+		values = append(values, value)
 	}
 	return values, nil
 }
 
+// parametersOf gives those of a webhook's workflow by name, none if it is not registered.
+func parametersOf(v *state.View, h *state.Webhook) map[string]client.Parameter {
+	var f client.Definition
+	if row := v.Workflow(h.Workspace, h.Terms.Module, h.Terms.Target); row != nil {
+		_ = json.Unmarshal(row.Definition, &f) // bind says what is wrong with the workflow
+	}
+	all := map[string]client.Parameter{}
+	for _, p := range f.Parameters {
+		all[p.Name] = p
+	}
+	return all
+}
+
+// formArgument is the argument for a field of a form. A form has a list as one field for each item, so a list of one item looks like any other field.
+func formArgument(p client.Parameter, values []string) (argument, error) {
+	var takes struct {
+		Type  any
+		Items json.RawMessage
+		AnyOf []json.RawMessage
+	}
+	_ = json.Unmarshal(p.Schema, &takes) // it may have none
+	if len(takes.AnyOf) == 2 && bytes.Contains(takes.AnyOf[1], []byte(`"null"`)) {
+		_ = json.Unmarshal(takes.AnyOf[0], &takes)
+	}
+	if len(values) == 1 && (takes.Type != "array" || strings.HasPrefix(values[0], "[")) {
+		return argument{typed: &values[0]}, nil
+	}
+	items := make([]string, len(values))
+	for i, value := range values {
+		var err error
+		if items[i], err = schema.Typed(value, string(takes.Items), ""); err != nil {
+			items[i] = render.Quoted(value) // which bind refuses if it does not fit
+		}
+	}
+	return wrap([]byte("[" + strings.Join(items, ",") + "]"))
+}
+
 // namedArguments gives the parameters what a request has for them.
-func namedArguments(t state.WebhookTerms, header http.Header, data []byte) (map[string]argument, error) {
+func namedArguments(t state.WebhookTerms, parameters map[string]client.Parameter, header http.Header, data []byte) (map[string]argument, error) {
 	body, err := webhook.Parse(header, data)
 	if err != nil {
 		return nil, &Error{Code: scheduler.CodeBadRequest, Message: err.Error()}
@@ -168,9 +208,12 @@ func namedArguments(t state.WebhookTerms, header http.Header, data []byte) (map[
 		if _, taken := t.Headers[name]; taken {
 			return nil, &Error{Code: scheduler.CodeBadRequest, Message: "the body has a field " + quoted(name) + ", but that argument comes from a header"}
 		}
-		if typed := body.Form[name]; len(typed) == 1 {
-			named[name] = argument{typed: &typed[0]}
-		} else if named[name], err = wrap(text); err != nil {
+		if body.Form != nil {
+			named[name], err = formArgument(parameters[name], body.Form[name])
+		} else {
+			named[name], err = wrap(text)
+		}
+		if err != nil {
 			return nil, &Error{Code: scheduler.CodeBadRequest, Message: "the body is " + err.Error()}
 		}
 	}
