@@ -270,12 +270,15 @@ func (w *watcher) lookAtSchedules() {
 	}
 }
 
-// pausedSchedules finds the schedules that the scheduler has paused, because their runs cannot be started.
+// pausedSchedules finds the schedules that the scheduler has paused, because their runs cannot be started, and those that their calendar blocks.
 func (w *watcher) pausedSchedules(_ int64, found map[string]AlertEvent) {
 	for s := range w.AllSchedules() {
 		if s.Reason != "" && !s.Removed && w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			found["paused "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.nameOf(s.Workspace),
 				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: line("schedule " + s.Name + " is paused: " + s.Reason)}
+		} else if why := Blocked(&w.View, s); why != "" && s.Active() && !w.archived(s.Workspace) && w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
+			found["blocked "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.nameOf(s.Workspace),
+				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: line("schedule " + s.Name + " cannot start: " + why)}
 		}
 	}
 }

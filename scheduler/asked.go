@@ -225,7 +225,7 @@ func concerns(v *state.View, r Request) (need string, where []place) {
 		return RoleAdmin, ofAlert(v, q.Workspace)
 	case *CreateToken, *RevokeToken:
 		return RoleAdmin, nil // the decision compares what the token is for
-	case *LoseNode, *DrainNode:
+	case *LoseNode, *DrainNode, *SetCalendar, *DeleteCalendar:
 		return RoleOperate, []place{{"", Everywhere}}
 	case *PutSetting:
 		if q.Name == state.SettingPaused {

@@ -17,8 +17,8 @@ const (
 // checkEach says what is wrong with a backfill.
 func checkEach(p *state.Plan) error {
 	switch e := p.Each; {
-	case p.Cron != "" || p.Every != 0:
-		return refuse(CodeBadRequest, "a backfill has values instead of times: leave cron and every out")
+	case p.Cron != "" || p.Every != 0 || p.Calendar != "" || p.FreeDay != "":
+		return refuse(CodeBadRequest, "a backfill has values instead of times: leave cron, every and the calendar out")
 	case len(e.Values) == 0 || len(e.Values) > MaxEach:
 		return refuse(CodeBadRequest, "a backfill has 1 to %d values, not %d", MaxEach, len(e.Values))
 	case e.AtMost < 1 || e.AtMost > maxScheduled:

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/cron"
 )
 
 const (
@@ -96,14 +95,19 @@ func (d *decision) firing(old *state.Schedule) *firing {
 
 // due decides the due time that has come, and with it all that were missed.
 func (f *firing) due() error {
-	table, err := timetable(f.Plan)
+	table, err := NewTimetable(&f.View, f.Plan)
 	if err != nil {
 		return err
 	}
 	at, latest := f.Due, f.now-f.Delay()
+	if !table.Known(at) || !table.Known(latest) && !table.Known(table.Latest(at, latest)) {
+		return refuse(CodeBadRequest, "%s", table.days.Ends)
+	}
 	late, all := latest-at > onTime, f.Plan.CatchUp == state.CatchUpAll
 	switch {
 	case f.started(at): // before log time was turned back
+	case table.Free(at):
+		f.skip(at, 0, skippedFree)
 	case all && (late || len(f.Waiting) > 0):
 		f.wait(at)
 	case late:
@@ -222,20 +226,11 @@ func (f *firing) note(o state.Outcome) {
 }
 
 // next sets the due time that follows one.
-func (f *firing) next(table *cron.Timetable, at int64, local string) {
+func (f *firing) next(table *Timetable, at int64, local string) {
 	f.Due, f.Local, f.changed = table.Following(at, local), "", true
 	if f.Due > 0 {
 		f.Local = table.Local(f.Due)
 	}
-}
-
-// timetable of a plan.
-func timetable(p state.Plan) (*cron.Timetable, error) {
-	t, err := cron.Parse(p.Cron, p.Every, p.Zone)
-	if err != nil {
-		return nil, refuse(CodeBadRequest, "%s", err)
-	}
-	return t, nil
 }
 
 // busy tells whether something of a run that the schedule has started may be alive or is yet to come. It forgets the others.

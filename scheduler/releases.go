@@ -94,5 +94,6 @@ func (d *decision) declare(workspace string, m ModuleManifest, paused bool) erro
 
 // samePlan compares what code can declare.
 func samePlan(a, b state.Plan) bool {
-	return a.Cron == b.Cron && a.Every == b.Every && a.Zone == b.Zone && cmp.Or(a.Overlap, state.OverlapSkip) == cmp.Or(b.Overlap, state.OverlapSkip) && a.CatchUp == b.CatchUp && a.Jitter == b.Jitter
+	return a.Cron == b.Cron && a.Every == b.Every && a.Zone == b.Zone && cmp.Or(a.Overlap, state.OverlapSkip) == cmp.Or(b.Overlap, state.OverlapSkip) && a.CatchUp == b.CatchUp && a.Jitter == b.Jitter &&
+		a.Calendar == b.Calendar && a.FreeDay == b.FreeDay
 }

@@ -90,6 +90,8 @@ var kinds = []struct {
 	{65, "merge_chunks", func() Request { return &MergeChunks{} }},             // chunks.go
 	{66, "label_run", func() Request { return &LabelRun{} }},                   // labels.go
 	{67, "drain_node", func() Request { return &DrainNode{} }},                 // drains.go
+	{76, "set_calendar", func() Request { return &SetCalendar{} }},             // calendars.go
+	{77, "delete_calendar", func() Request { return &DeleteCalendar{} }},       // calendars.go
 	{80, "add_webhook", func() Request { return &AddWebhook{} }},               // webhooks.go
 	{81, "change_webhook", func() Request { return &ChangeWebhook{} }},         // webhooks.go
 	{82, "remove_webhook", func() Request { return &RemoveWebhook{} }},         // webhooks.go

@@ -107,7 +107,7 @@ func (s *simSchedule) look() {
 	if from == 0 && s.seen != (state.Outcome{}) {
 		s.Fatalf("%s: more outcomes at once than are remembered: %+v", s.name, row.Past)
 	}
-	table, err := timetable(row.Plan)
+	table, err := timetable(row.Plan, nil)
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -138,7 +138,7 @@ func (s *simSchedule) alone(row *state.Schedule, run string) {
 // complete checks that no due time was forgotten, and that there are no other runs.
 func (s *simSchedule) complete() {
 	row := s.store.View().Schedule(s.workspace, s.name)
-	table, err := timetable(row.Plan)
+	table, err := timetable(row.Plan, nil)
 	if err != nil {
 		s.Fatal(err)
 	}

@@ -49,6 +49,9 @@ func (r *PutSchedule) decide(d *decision) (Answer, error) {
 					to.Field(i).Set(from.Field(i))
 				}
 			}
+			if s.Plan.Calendar == "" && !slices.Contains(r.Given, "FreeDay") {
+				s.Plan.FreeDay = ""
+			}
 		}
 		return "", d.plan(s, old)
 	})
@@ -86,13 +89,34 @@ func (d *decision) plan(s, old *state.Schedule) error {
 		d.Put(s)
 		return err
 	}
-	table, err := timetable(*p)
+	return d.planTimes(s, old)
+}
+
+// planTimes is the part of plan about due times. Code may name a calendar that is made later: its schedule has no due time until then, and Blocked says so.
+func (d *decision) planTimes(s, old *state.Schedule) error {
+	p := &s.Plan
+	table, err := NewTimetable(&d.View, *p)
+	if err != nil && s.Declared && asError(err).Code == CodeNotFound {
+		s.Due, s.Local = 0, ""
+		d.Put(s)
+		return nil
+	}
+	if err == nil && table.InWords() {
+		err = d.allow(inWords)
+	}
 	if err != nil {
 		return err
 	}
-	if old == nil || old.Removed || old.Plan.Cron != p.Cron || old.Plan.Every != p.Every || old.Plan.Zone != p.Zone {
+	if old == nil || old.Removed || old.Plan.Cron != p.Cron || old.Plan.Every != p.Every || old.Plan.Zone != p.Zone ||
+		old.Plan.Calendar != p.Calendar || old.Plan.FreeDay != p.FreeDay {
 		s.Due = table.Next(d.now)
 		s.Local = table.Local(s.Due)
+		switch {
+		case s.Due == 0 && p.Calendar == "":
+			return refuse(CodeBadRequest, "the schedule %q never comes true", p.Cron)
+		case s.Due == 0 && !s.Declared:
+			return &Error{Code: CodeBadRequest, Message: "the schedule would never start: " + neverDue(*p), Hint: "let it run before or after free days, or choose other days"}
+		}
 	}
 	d.Put(s)
 	return nil
@@ -157,7 +181,7 @@ func (r *PauseSchedule) decide(d *decision) (Answer, error) {
 			f.PausedAt, f.PausedBy = d.now, d.author()
 		}
 		if r.Resume && f.Due > 0 && f.Due <= d.now {
-			table, err := timetable(f.Plan)
+			table, err := NewTimetable(&d.View, f.Plan)
 			if err != nil {
 				return "", err
 			}

@@ -32,6 +32,9 @@ func TestIntroducedRequestsExist(t *testing.T) {
 
 func hasField(of reflect.Type, path string) bool {
 	for name := range strings.SplitSeq(path, ".") {
+		for of.Kind() == reflect.Slice || of.Kind() == reflect.Pointer {
+			of = of.Elem()
+		}
 		field, found := of.FieldByName(name)
 		if !found {
 			return false

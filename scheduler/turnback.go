@@ -114,7 +114,7 @@ func (t turned) schedule(s *state.Schedule) (changed bool) {
 	for i := range s.Past {
 		changed = clamp(&s.Past[i].DecidedAt, t.to-1) || changed
 	}
-	table, err := timetable(s.Plan)
+	table, err := NewTimetable(t.View, s.Plan)
 	if err != nil || s.Due == 0 || s.Plan.Each != nil {
 		return changed
 	}

@@ -22,6 +22,7 @@ var inMesh = map[string]meshReader{
 	"WORKFLOW": readWorkflows, "NODE": readNodes, "WORKSPACE": readWorkspaces, "NAME[:PORT]": readAddresses, "NAME=VALUE": readParameters,
 	"schedules NAME": readSchedules, "alerts NAME": readAlerts, "secrets NAME": readSecrets, "TOKEN-ID": readTokens, "DEPLOYMENT": readDeployments,
 	"webhooks NAME": readWebhooks,
+	"CALENDAR":      readCalendars,
 }
 
 // inFiles are those that stand for files.
@@ -249,6 +250,11 @@ func readNamed[T any](doc client.Document[map[string]T], err error, meaning func
 func readSchedules(ctx context.Context, _ *completer, from *client.Client, workspace string) []candidate {
 	doc, err := from.Schedules(ctx, workspace)
 	return readNamed(doc, err, func(s client.Schedule) string { return s.Module + "/" + s.Target })
+}
+
+func readCalendars(ctx context.Context, _ *completer, from *client.Client, _ string) []candidate {
+	doc, err := from.Calendars(ctx, 0)
+	return readNamed(doc, err, func(c client.Calendar) string { return c.CountryName })
 }
 
 func readSecrets(ctx context.Context, _ *completer, from *client.Client, workspace string) []candidate {

@@ -130,6 +130,7 @@ func (o *deployOptions) once(ctx context.Context, a *app, dir string) error {
 		return err
 	}
 	o.last = d.Version
+	warnOfCalendars(ctx, a, c, workspace)
 	if a.json() {
 		return a.printJSONValue(d)
 	}

@@ -23,10 +23,11 @@ The mesh starts the workflow at each due time, once, whichever machines are lost
 
 --cron takes the five fields minute, hour, day of the month, month and day of the week, with names (mon-fri), L (the last day of the month; 5L: the
 last Friday) and # (mon#2: the second Monday), or @hourly, @daily, @weekly, @monthly, @yearly. A local time that the clock skips counts when it
-goes on, and one that comes twice counts once.
+goes on, and one that comes twice counts once. It also takes words that count working days, such as 'first working day after the 15th at 9:00'.
 
   coflux schedules create nightly shop.flows/report --cron '0 2 * * *' --timezone Europe/Berlin
   coflux schedules create poll shop.flows/fetch eu --every 15m --overlap queue
+  coflux schedules create close shop.flows/close --cron 'last working day at 18:00' --calendar bank
 `
 
 // schedulesListOptions list the schedules.
@@ -99,15 +100,27 @@ func whenText(s client.Schedule) string {
 		return fmt.Sprintf("each %s, %d values", s.Each.Argument, s.Each.Total)
 	}
 	if s.Cron == nil {
-		return "every " + spanText(*s.Every)
+		return "every " + spanText(*s.Every) + calendarText(s)
 	}
-	return *s.Cron + " " + s.Timezone
+	return *s.Cron + " " + s.Timezone + calendarText(s)
+}
+
+func calendarText(s client.Schedule) string {
+	switch {
+	case s.Calendar == "":
+		return ""
+	case s.FreeDay == "skip":
+		return ", calendar " + s.Calendar
+	}
+	return ", calendar " + s.Calendar + " (" + s.FreeDay + " free days)"
 }
 
 func nextText(s client.Schedule) string {
 	switch {
 	case s.Reason != nil:
 		return "paused: " + *s.Reason
+	case s.Blocked != "":
+		return "never: " + s.Blocked
 	case s.Paused:
 		return pausedText(s.PausedBy, s.PausedAt)
 	case s.Each != nil:
@@ -224,6 +237,7 @@ func (o *schedulesInspectOptions) run(ctx context.Context, a *app, args []string
 type schedulesPutOptions struct {
 	create                                          bool
 	cron, every, timezone, overlap, catchUp, jitter string
+	calendar, freeDay                               string
 	named, requires, labels                         []string
 	paused                                          bool
 	priority                                        int
@@ -235,6 +249,8 @@ func (o *schedulesPutOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.cron, "cron", "", "start it when this `EXPRESSION` says")
 	f.StringVar(&o.every, "every", "", "start it every `TIME` (15m, 6h, 1d), counted from midnight UTC")
 	f.StringVar(&o.timezone, "timezone", "", "the `ZONE` that --cron means, as in Europe/Berlin; UTC if not given")
+	f.StringVar(&o.calendar, "calendar", "", "start it only on the working days of this `CALENDAR`; '' takes it away")
+	f.StringVar(&o.freeDay, "free-day", "", "the `WAY` to treat a due time on a free day: skip it, or move it to the working day before or after; skip if not given")
 	f.StringVar(&o.overlap, "overlap", "", "the `WAY` to go on if the run before is not over: skip this one, queue it, cancel the one before, or allow both; skip if not given")
 	f.StringVar(&o.catchUp, "catch-up", "", "after an outage, make up for the latest missed time if it is less than `TIME` old, or for all; 1h if not given")
 	f.StringVar(&o.jitter, "jitter", "", "start it later by a fixed part of `TIME`, which differs between schedules")
@@ -250,7 +266,7 @@ func (o *schedulesPutOptions) AddFlags(f *pflag.FlagSet) {
 // options are what the flags say, with their names in the interface.
 func (o *schedulesPutOptions) options() (map[string]any, error) {
 	out := map[string]any{}
-	for _, text := range []string{"cron", "timezone", "overlap"} {
+	for _, text := range []string{"cron", "timezone", "overlap", "calendar"} {
 		if o.flags.Changed(text) {
 			out[text] = o.flags.Lookup(text).Value.String()
 		}
@@ -269,6 +285,9 @@ func (o *schedulesPutOptions) options() (map[string]any, error) {
 			return nil, fmt.Errorf("--%s: %w", flag, err)
 		}
 		out[field] = ms
+	}
+	if o.flags.Changed("free-day") {
+		out["freeDay"] = o.freeDay
 	}
 	if o.flags.Changed("requires") {
 		out["requires"] = tagsOf(o.requires)

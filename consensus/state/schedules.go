@@ -64,6 +64,9 @@ type Plan struct {
 	Priority *int `codec:",omitempty"`
 	// Labels of its runs.
 	Labels Labels `codec:",omitempty"`
+	// Calendar names the one whose working days it runs on, and FreeDay says what becomes of other due times (cron.Skip, if "").
+	Calendar string `codec:",omitempty"`
+	FreeDay  string `codec:",omitempty"`
 }
 
 // Each says what a backfill starts. The names of the fields stay, as in Plan.

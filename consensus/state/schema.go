@@ -30,6 +30,14 @@ var Introduced = Formats{
 	{Schema: 2, Release: "0.1.0", What: "a webhook", Request: "call_webhook"},
 	{Schema: 2, Release: "0.1.0", What: "a webhook", Request: "note_refusal"},
 	{Schema: 2, Release: "0.1.0", What: "a file as an argument", Request: "keep_upload"},
+	{Schema: 2, Release: "0.1.0", What: "a calendar", Table: TableCalendars},
+	{Schema: 2, Release: "0.1.0", What: "a calendar", Table: TableSchedules, Field: "Plan.Calendar"},
+	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "set_calendar"},
+	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "delete_calendar"},
+	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "put_schedule", Field: "Plan.Calendar"},
+	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "put_schedule", Field: "Plan.FreeDay"},
+	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "register_manifests", Field: "Modules.Workflows.Schedule.Calendar"},
+	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "deploy", Field: "Modules.Workflows.Schedule.Calendar"},
 }
 
 // Format is something that nodes write into the log or send to each other, and that older ones do not understand.
@@ -40,7 +48,7 @@ type Format struct {
 	// What the format is for, as the subject of a sentence that people read.
 	What string
 	// Table or Request (by its name in the scheduler's table) is new. If Field names a field of their Go type, or of one in it
-	// (Plan.Labels), only rows and requests that set it need the schema number.
+	// (Plan.Labels, also through lists), only rows and requests that set it need the schema number.
 	Table   Table
 	Request string
 	Field   string
@@ -87,19 +95,30 @@ func (f Formats) used(value any, concerns func(Format) bool) Format {
 	uses := Format{Schema: Baseline}
 	for _, format := range f {
 		if format.Schema > uses.Schema && concerns(format) &&
-			(format.Field == "" || !fieldOf(value, format.Field).IsZero()) {
+			(format.Field == "" || isSet(reflect.ValueOf(value), format.Field)) {
 			uses = format
 		}
 	}
 	return uses
 }
 
-func fieldOf(value any, path string) reflect.Value {
-	field := reflect.ValueOf(value).Elem()
-	for name := range strings.SplitSeq(path, ".") {
-		field = field.FieldByName(name)
+// isSet tells whether a value has the field at the end of a path. In a list, one element is enough.
+func isSet(v reflect.Value, path string) bool {
+	switch {
+	case path == "":
+		return !v.IsZero()
+	case v.Kind() == reflect.Pointer:
+		return !v.IsNil() && isSet(v.Elem(), path)
+	case v.Kind() == reflect.Slice:
+		for i := range v.Len() {
+			if isSet(v.Index(i), path) {
+				return true
+			}
+		}
+		return false
 	}
-	return field
+	name, rest, _ := strings.Cut(path, ".")
+	return isSet(v.FieldByName(name), rest)
 }
 
 // NotYet undoes a decision that would write a format before the committed schema number allows it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"reflect"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -26,10 +27,20 @@ func TestIntroducedIsComplete(t *testing.T) {
 			t.Errorf("schema %d came with release %s and with %s", f.Schema, other, f.Release)
 		}
 		numbers[f.Schema] = f.Release
-		if s, ok := known.byNumber[f.Table]; f.Table != 0 && (!ok || f.Field != "" && !reflect.ValueOf(s.empty()).Elem().FieldByName(f.Field).IsValid()) {
+		if s, ok := known.byNumber[f.Table]; f.Table != 0 && (!ok || f.Field != "" && !hasField(s.empty(), f.Field)) {
 			t.Errorf("row %d: %v has no field %q", i, f.Table, f.Field)
 		}
 	}
+}
+
+func hasField(row Row, path string) bool {
+	field := reflect.ValueOf(row).Elem()
+	for name := range strings.SplitSeq(path, ".") {
+		if field = field.FieldByName(name); !field.IsValid() {
+			return false
+		}
+	}
+	return true
 }
 
 func raise(to int) func(*Tx) error {

@@ -47,6 +47,7 @@ const (
 	TableStreams      Table = 37
 	TableChunks       Table = 38
 	TableDrains       Table = 39
+	TableCalendars    Table = 44
 	TableWebhooks     Table = 46
 )
 
@@ -183,6 +184,7 @@ var specs = []spec{
 		by("full", func(c *Chunk) (string, bool) { return c.key(), c.Part > 0 && c.Part%MergedChunks == 0 }),
 	}, 0},
 	{TableDrains, "drains", func() Row { return &Drain{} }, nil, 0},
+	{TableCalendars, "calendars", func() Row { return &Calendar{} }, nil, 0},
 	{TableWebhooks, "webhooks", func() Row { return &Webhook{} }, []index{
 		by("address", func(h *Webhook) (string, bool) { return h.ID, true }),
 	}, 0},

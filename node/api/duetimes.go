@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/scheduler/cron"
+	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 const (
@@ -45,7 +45,7 @@ func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request) error {
 	now := reading.View.Time()
 	doc := aheadDoc{From: now, Until: now + hours*hour, Schedules: map[string]dueTimes{}, Runs: map[string]dueTimes{}}
 	for row := range reading.View.Schedules(workspace) {
-		if due := dueUntil(row, doc.Until); len(due.Times) > 0 {
+		if due := dueUntil(reading.View, row, doc.Until); len(due.Times) > 0 {
 			doc.Schedules[row.Name] = due
 		}
 	}
@@ -68,15 +68,15 @@ func (d dueTimes) with(at int64) dueTimes {
 	return d
 }
 
-func dueUntil(s *state.Schedule, until int64) (d dueTimes) {
+func dueUntil(v *state.View, s *state.Schedule, until int64) (d dueTimes) {
 	if !s.Active() || s.Due == 0 || s.Plan.Each != nil {
 		return d
 	}
-	table, err := cron.Parse(s.Plan.Cron, s.Plan.Every, s.Plan.Zone)
+	table, err := scheduler.NewTimetable(v, s.Plan)
 	if err != nil {
-		return d // it was checked when it was made
+		return d // the list of schedules says what is wrong
 	}
-	for at := s.Due; at > 0 && at+s.Delay() < until; at = table.Next(at) {
+	for at := s.Due; at > 0 && table.Known(at) && at+s.Delay() < until; at = table.Next(at) {
 		if len(d.Times) == mostDue {
 			d.More = true
 			break

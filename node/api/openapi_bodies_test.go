@@ -69,6 +69,22 @@ type (
 		Name        string `json:"name"`
 		changing
 	}
+	calendarBody struct {
+		Name string `json:"name"`
+		changing
+	}
+	setCalendarBody struct {
+		Country string                 `json:"country,omitempty"` // whose public holidays are free, for example US or DE-BY; an empty text for none
+		Weekend []string               `json:"weekend,omitempty"` // mon to sun, or an empty list for none; at first that of the country, or sat and sun
+		Days    []client.CalendarDay   `json:"days,omitempty"`    // to add
+		Forget  []string               `json:"forget,omitempty"`  // dates that were added, or names of imported files
+		Import  *client.CalendarImport `json:"import,omitempty"`
+		calendarBody
+	}
+	calendarsQuery struct {
+		Year int `json:"year,omitempty"` // of the days; the next twelve months if it is left out
+		readQuery
+	}
 	createScheduleBody struct {
 		Module string    `json:"module"` // for example shop.flows
 		Target string    `json:"target"` // the name of the workflow
@@ -80,9 +96,11 @@ type (
 		Arguments      []givenArgument          `json:"arguments,omitempty"`      // by position
 		NamedArguments map[string]givenArgument `json:"namedArguments,omitempty"` // by name; needs arguments, too, which may be empty
 		Requires       map[string]tagValues     `json:"requires,omitempty"`       // tags that the node has to provide
-		Cron           string                   `json:"cron,omitempty"`           // five fields, or @daily and the like
+		Cron           string                   `json:"cron,omitempty"`           // five fields, @daily and the like, or words such as "last working day at 18:00"
 		Every          int64                    `json:"every,omitempty"`          // ms, counted from 1970-01-01 00:00 UTC
 		Timezone       string                   `json:"timezone,omitempty"`       // for example Europe/Berlin; UTC if it was never given
+		Calendar       string                   `json:"calendar,omitempty"`       // on whose working days it runs; an empty text for none
+		FreeDay        string                   `json:"freeDay,omitempty"`        // what becomes of a due time on a free day: skip, before or after
 		Overlap        string                   `json:"overlap,omitempty"`        // if the run before is not over: skip, queue, cancel or allow
 		CatchUp        json.RawMessage          `json:"catchUp,omitempty"`        // "all", or how old the latest missed time may be to be made up for, ms
 		Jitter         int64                    `json:"jitter,omitempty"`         // ms
@@ -117,7 +135,7 @@ type (
 		Delay       int64                 `json:"delay"`                 // start after so many ms
 		Instruction string                `json:"instruction,omitempty"` // what people should know who start it, at most 5000 characters
 		Limits      *givenLimits          `json:"limits,omitempty"`      // what each process of an execution may use
-		Schedule    json.RawMessage       `json:"schedule,omitempty"`    // when it starts by itself: cron or every, timezone, overlap, catchUp, jitter
+		Schedule    json.RawMessage       `json:"schedule,omitempty"`    // when it starts by itself: cron or every, timezone, calendar, freeDay, overlap, catchUp, jitter
 		Watch       json.RawMessage       `json:"watch,omitempty"`       // lateAfter and deadline, milliseconds, and onFailure, a workflow as module/name
 		givenOptions
 	}

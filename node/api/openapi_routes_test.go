@@ -85,6 +85,9 @@ var chapters = []chapter{
 		{route: "POST /api/delete_schedule", takes: scheduleBody{}, more: "Its runs go on."},
 		{route: "POST /api/run_schedule", takes: scheduleBody{}, gives: scheduledRunDoc{}},
 		{route: "GET /api/schedule_times", query: scheduleTimesQuery{}, gives: scheduleTimesDoc{}},
+		{route: "GET /topics/calendars", query: calendarsQuery{}, gives: map[string]client.Calendar{}},
+		{route: "POST /api/set_calendar", takes: setCalendarBody{}, more: "What is left out stays as it is. The next due times of its schedules move at once."},
+		{route: "POST /api/delete_calendar", takes: calendarBody{}},
 		{route: "GET /api/due_times", query: dueTimesQuery{}, gives: aheadDoc{}},
 	}},
 	{"Questions", []exchange{

@@ -11,6 +11,7 @@ var shared = map[string]string{
 	"GET /healthz": "of the process", "GET /readyz": "of the node", "GET /ca.pem": "of the mesh", "GET /api/discover": "of the program", "POST /api/login": "tokens belong to the whole mesh", "POST /api/logout": "likewise",
 	"GET /debug/pprof/{name...}": "of the process", "GET /api/backup": "the whole mesh, for those who keep it",
 	"GET /api/audit":        "likewise, for those who look after it",
+	"GET /topics/calendars": "calendars belong to the whole mesh", "POST /api/set_calendar": "likewise", "POST /api/delete_calendar": "likewise",
 	"POST /api/remove_node": "nodes belong to the whole mesh", "POST /api/create_join_token": "likewise", "POST /api/rotate_secret": "likewise",
 	"POST /api/resume": "the whole mesh starts again", "POST /api/rotate_epoch": "does nothing", "POST /api/rotate_logs": "does nothing",
 	"POST /api/lose_node": "nodes belong to the whole mesh", "POST /api/drain_node": "likewise", "POST /api/set_lease": "of the whole mesh",

@@ -13,7 +13,6 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/scheduler"
-	"github.com/coflux-mesh/coflux/scheduler/cron"
 )
 
 // scheduleDoc is a schedule. Times are milliseconds.
@@ -30,6 +29,11 @@ type scheduleDoc struct {
 	Jitter    int64               `json:"jitter"`
 	Priority  *int                `json:"priority"`         // of its runs; null if the workflow says it
 	Labels    map[string]string   `json:"labels,omitempty"` // of its runs
+	// Calendar is the one on whose working days it runs, and FreeDay what becomes of other due times: skip, before or after.
+	Calendar string `json:"calendar,omitempty"`
+	FreeDay  string `json:"freeDay,omitempty"`
+	// Blocked says why its calendar lets it start no further run, for example that there is none with this name.
+	Blocked string `json:"blocked,omitempty"`
 	// Declared says that it is in the code of its module.
 	Declared bool `json:"declared"`
 	Paused   bool `json:"paused"`
@@ -104,7 +108,10 @@ func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) schedu
 	if p.CatchUp == state.CatchUpAll {
 		doc.CatchUp = json.RawMessage(`"all"`)
 	}
-	if s.Active() && s.Due > 0 {
+	if p.Calendar != "" {
+		doc.Calendar, doc.FreeDay, doc.Blocked = p.Calendar, cmp.Or(p.FreeDay, "skip"), scheduler.Blocked(v, s)
+	}
+	if s.Active() && s.Due > 0 && doc.Blocked == "" {
 		doc.Next = timeOrNil(s.Due + s.Delay())
 	}
 	for i := range p.Arguments {
@@ -121,7 +128,7 @@ func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) schedu
 
 // planFields are the options of a schedule: their names in JSON, and in state.Plan.
 var planFields = map[string][]string{"cron": {"Cron", "Every"}, "every": {"Cron", "Every"}, "timezone": {"Zone"}, "overlap": {"Overlap"}, "catchUp": {"CatchUp"},
-	"jitter": {"Jitter"}, "requires": {"Requires"}, "priority": {"Priority"}, "labels": {"Labels"}}
+	"jitter": {"Jitter"}, "requires": {"Requires"}, "priority": {"Priority"}, "labels": {"Labels"}, "calendar": {"Calendar"}, "freeDay": {"FreeDay"}}
 
 // parsePlan reads when a schedule is due and what happens then. What is wrong with the timing is said by the scheduler.
 func parsePlan(b *body) (p state.Plan, given []string) {
@@ -133,6 +140,8 @@ func parsePlan(b *body) (p state.Plan, given []string) {
 	slices.Sort(given)
 	b.into("cron", &p.Cron)
 	b.into("timezone", &p.Zone)
+	b.into("calendar", &p.Calendar)
+	b.into("freeDay", &p.FreeDay)
 	b.into("overlap", &p.Overlap)
 	if p.Every = b.millis("every"); len(p.Cron) > 200 {
 		b.takes("cron", "at most 200 characters")
@@ -308,12 +317,12 @@ func (s *Server) scheduleTimes(w http.ResponseWriter, r *http.Request) error {
 		writeJSON(w, http.StatusOK, map[string][]string{"times": {}})
 		return nil
 	}
-	table, err := cron.Parse(row.Plan.Cron, row.Plan.Every, row.Plan.Zone)
+	table, err := scheduler.NewTimetable(reading.View, row.Plan)
 	if err != nil {
-		return invalid("name", "invalid", err.Error())
+		return invalid("name", "invalid", asError(err).Message)
 	}
 	times := []string{}
-	for at := max(row.Due, table.Next(reading.View.Time())); at > 0 && len(times) < int(count); at = table.Next(at) {
+	for at := max(row.Due, table.Next(reading.View.Time())); at > 0 && table.Known(at) && len(times) < int(count); at = table.Next(at) {
 		times = append(times, table.Text(at))
 	}
 	writeJSON(w, http.StatusOK, map[string][]string{"times": times})
@@ -333,7 +342,7 @@ func parseSchedule(text json.RawMessage) (*state.Plan, error) {
 	if err := in.err(); err != nil {
 		return nil, errors.New("its schedule: " + asError(err).Message)
 	}
-	if _, err := cron.Parse(p.Cron, p.Every, p.Zone); err != nil {
+	if _, err := scheduler.ParseTiming(p); err != nil {
 		return nil, err
 	}
 	return &p, nil

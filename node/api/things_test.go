@@ -60,6 +60,7 @@ func (m *memory) furnish(workspace, word string) things {
 
 	open(worker, scheduler.WorkerPrefix+workspace) // now, as it would take what runs above
 	m.must(&scheduler.SetLimit{Workspace: w, Name: name, Most: 1})
+	m.must(&scheduler.SetCalendar{Name: "bank", Country: new("DE")})
 	for _, about := range []string{w, ""} {
 		m.must(&scheduler.PutAlert{Workspace: about, Name: name, On: []string{scheduler.AlertFailed}, To: m.secrets.Seal(about, AlertSecret(name), "https://localhost/"+word)})
 	}
@@ -120,6 +121,7 @@ const issuerKey = `{"keys":[{"kty":"EC","crv":"P-256","x":"MKBCTNIcKUSDii11ySs35
 var oneOf = map[string]things{
 	"POST /api/submit_workflow":  {"workspaceId": nil},
 	"POST /api/create_schedule":  {"cron": "@daily", "name": "new"},
+	"POST /api/delete_calendar":  {"name": "bank"},
 	"POST /api/set_concurrency":  {"limit": 1},
 	"POST /api/set_history":      {"keepRuns": 1},
 	"POST /api/add_issuer":       {"audiences": []any{"mesh"}, "keys": json.RawMessage(issuerKey), "url": "https://localhost/new"},

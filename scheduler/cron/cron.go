@@ -23,9 +23,12 @@ type Timetable struct {
 	// fixed says that neither the minute nor the hour begins with `*`: such times are local times, and each comes once, even if the
 	// clock shows it twice or never.
 	fixed bool
+	// calendar is nil if the schedule has none. freeDay says what becomes of due times on its free days.
+	calendar Calendar
+	freeDay  string
 }
 
-// Parse reads either a cron expression or an interval in milliseconds, which counts from 1970-01-01 00:00 UTC. The zone is a name of the
+// Parse reads either a cron expression, a phrase such as "last working day at 18:00", or an interval in milliseconds, which counts from 1970-01-01 00:00 UTC. The zone is a name of the
 // time zone database, "" = UTC. The error is a sentence that names what is wrong.
 func Parse(expression string, every int64, zone string) (*Timetable, error) {
 	if strings.EqualFold(zone, "local") {
@@ -42,6 +45,13 @@ func Parse(expression string, every int64, zone string) (*Timetable, error) {
 	case every != 0 && (every < MinEvery || every > MaxEvery):
 		return nil, errors.New("the interval of a schedule is between a second and 366 days")
 	case every != 0:
+		return t, nil
+	}
+	if words := strings.ToLower(expression); workingDay.MatchString(words) {
+		if t.expression, err = parsePhrase(words); err != nil {
+			return nil, fmt.Errorf("the schedule %q %w", expression, err)
+		}
+		t.fixed = true
 		return t, nil
 	}
 	if err := t.parse(expression); err != nil {
@@ -71,7 +81,7 @@ func (t *Timetable) parse(text string) error {
 // Next is the first due time after another one, both in milliseconds; 0 when there is none.
 func (t *Timetable) Next(after int64) int64 {
 	if t.every > 0 {
-		return (after/t.every + 1) * t.every
+		return t.nextInterval(after)
 	}
 	next := t.next(time.UnixMilli(after))
 	if next.IsZero() {
@@ -83,6 +93,9 @@ func (t *Timetable) Next(after int64) int64 {
 // next looks at each part between two changes of the clock by itself.
 func (t *Timetable) next(after time.Time) time.Time {
 	horizon := after.AddDate(calendarYears, 0, 0)
+	if t.calendar != nil || t.phrase != nil {
+		horizon = after.AddDate(workingYears, 0, 0)
+	}
 	for part := after.In(t.loc); part.Before(horizon); {
 		start, end := part.ZoneBounds()
 		_, offset := part.Zone()
@@ -100,7 +113,7 @@ func (t *Timetable) next(after time.Time) time.Time {
 		part = end.In(t.loc)
 		_, now := part.Zone()
 		skipped := time.Duration(max(now-offset, 0)) * time.Second
-		at, found := t.expression.next(after.In(time.FixedZone("", offset)), end.Add(skipped))
+		at, found := t.expression.next(after.In(time.FixedZone("", offset)), end.Add(skipped), t.days)
 		switch {
 		case found && at.Before(end):
 			return at

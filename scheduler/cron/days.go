@@ -8,25 +8,23 @@ import (
 
 // month is one of the calendar.
 type month struct {
-	last   int // its last day
-	begins int // the day of the week of its first day, 0 = Sunday
+	last    int    // its last day
+	begins  int    // the day of the week of its first day, 0 = Sunday
+	working uint64 // its working days, if they are needed
 }
 
 func (m month) weekday(day int) int { return (m.begins + day - 1) % 7 }
 
-// workingDay is the day from Monday to Friday that is nearest to another one in the same month.
-func (m month) workingDay(day int) int {
-	switch weekday := m.weekday(day); {
-	case weekday == 6 && day > 1:
-		return day - 1
-	case weekday == 6:
-		return day + 2
-	case weekday == 0 && day < m.last:
-		return day + 1
-	case weekday == 0:
-		return day - 2
+// workingDay is the set of the one working day that is nearest to a day in the same month, the earlier one of two.
+func (m month) workingDay(day int) uint64 {
+	for away := range m.last {
+		for _, d := range [...]int{max(day-away, 0), day + away} {
+			if m.working>>d&1 == 1 {
+				return 1 << d
+			}
+		}
 	}
-	return day
+	return 0
 }
 
 // monthDays are the days of the month that an expression allows.
@@ -55,6 +53,8 @@ func (d *monthDays) add(f *field, entry string) error {
 	return nil
 }
 
+func (d *monthDays) countsWorkingDays() bool { return d.nearest != 0 || d.lastWorking }
+
 func (d *monthDays) in(m month) uint64 {
 	all := uint64(1)<<(m.last+1) - 2
 	set := d.days & all
@@ -62,10 +62,10 @@ func (d *monthDays) in(m month) uint64 {
 		set |= 1 << m.last
 	}
 	if d.lastWorking {
-		set |= 1 << m.workingDay(m.last)
+		set |= m.workingDay(m.last)
 	}
 	for rest := d.nearest & all; rest != 0; rest &= rest - 1 {
-		set |= 1 << m.workingDay(bits.TrailingZeros64(rest))
+		set |= m.workingDay(bits.TrailingZeros64(rest))
 	}
 	return set
 }

@@ -14,6 +14,8 @@ type expression struct {
 	monthDays              monthDays
 	weekDays               weekDays
 	both                   bool // a day has to be in both of its fields, not only in one
+	// phrase replaces the months and days, if the schedule is written in words.
+	phrase *phrase
 }
 
 // shortcuts are the names for whole expressions.
@@ -70,11 +72,11 @@ func parseFields(parts []string) (*expression, error) {
 const calendarYears = 400
 
 // next is the first time after another one that the expression allows, if it comes before end. Both are times of a zone whose clock never changes.
-func (e *expression) next(after, end time.Time) (at time.Time, found bool) {
+func (e *expression) next(after, end time.Time, daysOf func(first time.Time) uint64) (at time.Time, found bool) {
 	day, minute := after.Day(), after.Hour()*60+after.Minute()+1
 	first := time.Date(after.Year(), after.Month(), 1, 0, 0, 0, 0, after.Location())
 	for ; first.Before(end); first = first.AddDate(0, 1, 0) {
-		for days := e.days(first) >> day << day; days != 0; days &= days - 1 {
+		for days := daysOf(first) >> day << day; days != 0; days &= days - 1 {
 			if d := bits.TrailingZeros64(days); d != day {
 				day, minute = d, 0
 			}
@@ -100,12 +102,17 @@ func (e *expression) minuteOfDay(from int) (minute int, ok bool) {
 	return 0, false
 }
 
-// days are those of a month that the expression allows.
-func (e *expression) days(first time.Time) uint64 {
+// allowed are the days of a month that the fields allow. The calendar says what `15w` and `lw` mean.
+func (e *expression) allowed(first time.Time, calendar Calendar) uint64 {
 	if e.months>>first.Month()&1 == 0 {
 		return 0
 	}
 	m := month{last: first.AddDate(0, 1, -1).Day(), begins: int(first.Weekday())}
+	for day := 1; day <= m.last && e.monthDays.countsWorkingDays(); day++ {
+		if calendar(first.AddDate(0, 0, day-1)) {
+			m.working |= 1 << day
+		}
+	}
 	if e.both {
 		return e.monthDays.in(m) & e.weekDays.in(m)
 	}

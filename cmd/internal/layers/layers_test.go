@@ -20,13 +20,14 @@ const module = "github.com/coflux-mesh/coflux"
 // all packages below. The sentence above a row says what the package does.
 var may = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
-	"cmd/coflux":         {"node/render", "node/brief", "node/usertext", "node/modules", "node/worker", "node/api/client", "consensus/trust", "node/backup", "node/recovery", "node/bundle", "node/environment", "node/schema", "node/similar", "node/visible", "pyexec", "pyexec/interpreter", "pyexec/supervisor", "scheduler/cron", "cmd/internal/..."},
+	"cmd/coflux":         {"node/render", "node/brief", "node/usertext", "node/modules", "node/worker", "node/api/client", "consensus/trust", "node/backup", "node/recovery", "node/bundle", "node/environment", "node/schema", "node/similar", "node/visible", "pyexec", "pyexec/interpreter", "pyexec/supervisor", "scheduler/cron", "scheduler/holidays", "cmd/internal/..."},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their errors, transport to ask the mesh about a damaged node,
 	// and trust to recognise tokens.
 	"cmd/internal/daemon": {"node", "node/usertext", "node/keys", "node/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
 	// Data for the eyes of developers: decides with the scheduler, and writes what a node would.
 	"cmd/internal/sample": {"node/api", "node/api/client", "node/asset", "node/blob", "node/journal", "scheduler", "consensus", "consensus/state", "cmd/internal/version"},
+	"cmd/internal/ics":    nil,
 	"cmd/internal/...":    {"node", "node/api/client", "node/similar", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},
 	// Assembles a node.
 	"node": {"node/...", "scheduler", "consensus", "consensus/...", "pyexec", "pyexec/..."},
@@ -65,7 +66,7 @@ var may = map[string][]string{
 	// For tests.
 	"node/planted": nil,
 	// Answers HTTP requests; bundle, environment: what a client can mend.
-	"node/api": {"node/render", "node/webhook", "node/archive", "node/costs", "node/audit", "node/brief", "node/notify", "node/openid", "node/api/client", "scheduler", "scheduler/cron", "consensus/state", "consensus/trust", "node/asset", "node/blob", "node/bundle", "node/environment", "node/journal", "node/schema", "node/similar", "node/visible"},
+	"node/api": {"node/render", "node/webhook", "node/archive", "node/costs", "node/audit", "node/brief", "node/notify", "node/openid", "node/api/client", "scheduler", "scheduler/holidays", "consensus/state", "consensus/trust", "node/asset", "node/blob", "node/bundle", "node/environment", "node/journal", "node/schema", "node/similar", "node/visible"},
 	// Speaks HTTP with a node, and defines the documents.
 	"node/api/client": {"consensus/trust"},
 	// The web page.
@@ -130,9 +131,10 @@ var may = map[string][]string{
 	// Hides secrets in texts.
 	"node/mask": nil,
 	// The rules: what happens to runs.
-	"scheduler": {"consensus/state", "scheduler/cron"},
+	"scheduler": {"consensus/state", "scheduler/cron", "scheduler/holidays"},
 	// Times of schedules.
-	"scheduler/cron": nil,
+	"scheduler/cron":     nil,
+	"scheduler/holidays": nil,
 	// Raft and its members.
 	"consensus": {"consensus/logstore", "consensus/transport", "consensus/state"},
 	// Raft's log on disk, which names damage.

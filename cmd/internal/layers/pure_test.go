@@ -19,7 +19,7 @@ var joined = []string{"consensus/state/snapshot.go"}
 
 // allowedOf are all that may be used of a package there; others of it read the clock or global chance.
 var allowedOf = map[string][]string{
-	"time":         {"Duration", "Time", "Millisecond", "Second", "Minute", "Hour", "UnixMilli", "Unix"},
+	"time":         {"Duration", "Time", "Millisecond", "Second", "Minute", "Hour", "UnixMilli", "Unix", "Parse", "DateOnly", "Weekday", "Saturday", "Sunday"},
 	"math/rand/v2": {"Rand", "New", "NewPCG", "NewChaCha8", "Source"},
 }
 

@@ -19,6 +19,9 @@ type Schedule struct {
 	Overlap   string              `json:"overlap"` // skip | queue | cancel | allow
 	CatchUp   json.RawMessage     `json:"catchUp"` // a number, or "all"
 	Jitter    int64               `json:"jitter"`
+	Calendar  string              `json:"calendar"`
+	FreeDay   string              `json:"freeDay"`  // skip | before | after
+	Blocked   string              `json:"blocked"`  // why its calendar lets it start no further run
 	Labels    map[string]string   `json:"labels"`   // of its runs
 	Declared  bool                `json:"declared"` // in the code of its module
 	Paused    bool                `json:"paused"`

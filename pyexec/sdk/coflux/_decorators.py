@@ -168,6 +168,8 @@ def workflow(
     schedule: str | None = None,
     every: Duration | None = None,
     timezone: str | None = None,
+    calendar: str | None = None,
+    free_day: str | None = None,
     overlap: str | None = None,
     catch_up: Duration | None = None,
     jitter: Duration | None = None,
@@ -203,9 +205,12 @@ def workflow(
         a schedule can give another one. A workflow that is called from a run has the priority of that run.
     secrets: names of secrets that the function finds in os.environ, as for a task.
     streams: how far its streams may be ahead of their readers, as for a task.
-    schedule: when the workflow starts by itself, as a cron expression: "0 2 * * *" or "@daily".
+    schedule: when the workflow starts by itself, as a cron expression: "0 2 * * *" or "@daily", or in working days:
+        "last working day at 18:00".
     every: the interval at which it starts by itself, instead of a schedule, such as "15m".
     timezone: whose clock the schedule follows, for example "Europe/Berlin"; UTC if not given.
+    calendar: the name of a calendar ('coflux calendars set'), so that the schedule starts it only on working days.
+    free_day: what becomes of a due time on a free day: "skip" it (the default), or start on the working day "before" or "after".
     overlap: what happens if the run before is not over: "skip" this one (the default), "queue" it, "cancel" the one before, or "allow" both.
     catch_up: how old the latest missed start may be to be made up for after an outage, one hour if not given; "all" makes up for each.
     jitter: the longest time by which a start may be late, so that schedules do not all start in one second.
@@ -221,7 +226,7 @@ def workflow(
         wait=wait, cache=cache, retries=retries, recurrent=recurrent, defer=defer, delay=delay, memo=memo,
         requires=requires, timeout=timeout, durable=durable, lease=lease, priority=priority, streams=streams,
     )  # fmt: skip
-    plan = _schedules.parse(schedule, every, timezone, overlap, catch_up, jitter)
+    plan = _schedules.parse(schedule, every, timezone, overlap, catch_up, jitter, calendar=calendar, free_day=free_day)
     watched = (late_after, deadline, on_failure)
     return _decorator("workflow", name, None, options, limits, linger, secrets, plan, (concurrency, rate), watched, needs, reuse_process)
 

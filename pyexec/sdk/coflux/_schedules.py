@@ -12,10 +12,11 @@ if TYPE_CHECKING:
 
 
 def parse(
-    schedule: object, every: object, timezone: object, overlap: object, catch_up: object, jitter: object
+    schedule: object, every: object, timezone: object, overlap: object, catch_up: object, jitter: object,
+    *, calendar: object = None, free_day: object = None,
 ) -> dict[str, object] | None:
     """The schedule as a manifest has it, None for none. Whether a cron expression makes sense is said by the node."""
-    rest = {"timezone": timezone, "overlap": overlap, "catch_up": catch_up, "jitter": jitter}
+    rest = {"timezone": timezone, "overlap": overlap, "catch_up": catch_up, "jitter": jitter, "calendar": calendar, "free_day": free_day}
     if schedule is None and every is None:
         for name, value in rest.items():
             if value is not None:
@@ -23,15 +24,21 @@ def parse(
         return None
     if schedule is not None and every is not None:
         raise ValueError("schedule and every exclude each other: give one of them")
-    for name, value in (("schedule", schedule), ("timezone", timezone), ("overlap", overlap)):
+    for name, value in (("schedule", schedule), ("timezone", timezone), ("overlap", overlap), ("calendar", calendar)):
         if value is not None and not isinstance(value, str):
             raise TypeError(f"{name} must be a text, not {value!r}")
     if overlap not in (None, "skip", "queue", "cancel", "allow"):
         raise ValueError(f"overlap must be 'skip', 'queue', 'cancel' or 'allow', not {overlap!r}")
+    if free_day not in (None, "skip", "before", "after"):
+        raise ValueError(f"free_day must be 'skip', 'before' or 'after', not {free_day!r}")
+    if free_day is not None and calendar is None:
+        raise ValueError("free_day says what happens on the free days of a calendar: give calendar=, too")
     out = {
         "cron": schedule,
         "every": None if every is None else milliseconds("every", every),
         "timezone": timezone,
+        "calendar": calendar,
+        "freeDay": free_day,
         "overlap": overlap,
         "catchUp": catch_up if catch_up in (None, "all") else milliseconds("catch_up", catch_up),
         "jitter": None if jitter is None else milliseconds("jitter", jitter),

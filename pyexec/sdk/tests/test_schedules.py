@@ -26,6 +26,13 @@ class SchedulesTest(unittest.TestCase):
         self.assertEqual(often.definition["schedule"], {"every": 900_000, "catchUp": "all"})
         self.assertNotIn("schedule", never.definition)
 
+    def test_a_manifest_has_the_calendar(self):
+        @workflow(schedule="0 9 25 * *", calendar="bank", free_day="before")
+        def salaries():
+            pass
+
+        self.assertEqual(salaries.definition["schedule"], {"cron": "0 9 25 * *", "calendar": "bank", "freeDay": "before"})
+
     def test_a_manifest_has_what_alerts_look_at(self):
         @workflow(late_after="10m", deadline=timedelta(hours=2), on_failure="page")
         def nightly():
@@ -37,6 +44,8 @@ class SchedulesTest(unittest.TestCase):
         for options, said in (
             ({"schedule": "@daily", "every": "1h"}, "exclude each other"),
             ({"overlap": "skip"}, "overlap is that of a schedule"),
+            ({"calendar": "bank"}, "calendar is that of a schedule"),
+            ({"schedule": "@daily", "free_day": "after"}, "give calendar="),
             ({"every": "often"}, "such as '30s'"),
             ({"schedule": "@daily", "overlap": "never"}, "'skip', 'queue', 'cancel' or 'allow'"),
             ({"schedule": "@daily", "catch_up": "some"}, "catch_up must be a time"),

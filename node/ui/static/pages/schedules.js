@@ -9,6 +9,7 @@ import { href } from "../router.js";
 import { due, duration } from "../text.js";
 import { html, useState } from "../view.js";
 import { Ahead } from "./ahead.js";
+import { Calendars, FREE_DAYS } from "./calendars.js";
 import { Change } from "./change.js";
 
 const MANY = 60; // schedules; of more than these, the states of older runs are not looked up, as each takes a request
@@ -25,6 +26,7 @@ export function Schedules({ workspace }) {
     ${!halted && html`<${Ahead} workspace=${workspace} />`}
     ${value && rows.length === 0 && html`<p>Nothing is scheduled. This starts a workflow every night: <code>coflux schedules create NAME MODULE/WORKFLOW --cron "0 2 * * *"</code></p>`}
     <div class="flows" role="list">${rows.map(([name, s]) => html`<${Schedule} key=${name} workspace=${workspace} name=${name} schedule=${s} runs=${flows[`${s.module}/${s.target}`]?.runs ?? []} whole=${rows.length <= MANY} halted=${halted} done=${refresh} />`)}</div>
+    <${Calendars} />
   </div>`;
 }
 
@@ -62,12 +64,14 @@ function Schedule({ workspace, name, schedule: s, runs, whole, halted, done }) {
     <div class="flow schedule">
       <button class="link" aria-expanded=${open} onClick=${() => setOpen(!open)}><b>${name}</b></button>
       <a class="quiet about" href=${href("workflows", [s.module, s.target])}>${starts(s)}</a>
-      <span>${s.each ? `each ${s.each.argument}: ${s.each.done} of ${s.each.total} done` : s.cron ? html`<code>${s.cron}</code> <span class="quiet">${s.timezone}</span>` : `every ${duration(s.every).replace(/ 0 (s|min)$/, "")}`}</span>
+      <span class="timing">${s.each ? `each ${s.each.argument}: ${s.each.done} of ${s.each.total} done` : s.cron ? html`<code>${s.cron}</code> <span class="quiet">${s.timezone}</span>` : `every ${duration(s.every).replace(/ 0 (s|min)$/, "")}`}
+        ${s.calendar && html`<span class="quiet calendar">calendar ${s.calendar}${s.freeDay === "skip" ? "" : `, ${FREE_DAYS[s.freeDay]}`}</span>`}</span>
       <${Past} past=${s.past} known=${older?.past ?? []} runs=${runs} zone=${s.timezone} />
       <span class=${s.paused || halted ? "wait next-time" : "next-time"} title=${s.next && `in ${duration(Math.max(0, s.next - now.value))}`}>${s.paused ? paused(s) : halted ? "paused with the workspace" : s.stranded ? html`<a class="wait" href=${href("run", [s.stranded.runId])} title=${s.stranded.reason}>its run waits</a>` : s.next ? due(s.next, s.timezone) : "nothing is due"}</span>
       <span class="buttons"><button disabled=${lack !== ""} title=${lack} onClick=${() => act(s.paused ? "resume_schedule" : "pause_schedule")}>${s.paused ? "Resume" : "Pause"}</button>
         <button disabled=${lack !== ""} title=${lack} onClick=${() => act("run_schedule")}>Run now</button></span>
     </div>
+    ${s.blocked && html`<p class="problem">${name} cannot start: ${s.blocked}.</p>`}
     ${problem && html`<p class="problem" role="alert">${problem}</p>`}
     ${open && html`<${Times} workspace=${workspace} name=${name} schedule=${s} done=${done} />`}
   </div>`;

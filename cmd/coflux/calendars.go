@@ -1,0 +1,280 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/scheduler/holidays"
+)
+
+const calendarsHelp = `
+A calendar says which days are working days. It belongs to the whole mesh, and a schedule names it with --calendar, or with calendar= in the code. What
+you leave out stays as it is.
+
+DAYS is a date (2027-05-14), a day of every year (12-24) or a range of either (2027-08-02..2027-08-13). A name may follow after =.
+
+  coflux calendars set bank --country DE-HE --free '12-24=Christmas Eve' --free 12-31
+  coflux calendars set shop --weekend sun --working 2027-12-19
+`
+
+// calendarsListOptions list the calendars.
+type calendarsListOptions struct{}
+
+func (o *calendarsListOptions) AddFlags(*pflag.FlagSet) {}
+
+func (o *calendarsListOptions) run(ctx context.Context, a *app, _ []string) error {
+	doc, err := getCalendars(ctx, a, 0)
+	switch {
+	case err != nil:
+		return err
+	case a.json():
+		return a.printJSON(doc.Raw)
+	case len(doc.Value) == 0:
+		_, err := fmt.Fprintln(a.stdout, "No calendars found. 'coflux calendars set NAME --country CODE' makes one.")
+		return err
+	}
+	rows := [][]string{{"Name", "Country", "Weekend", "Known until", "Next holiday"}}
+	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
+		c := doc.Value[name]
+		rows = append(rows, []string{name, cmp.Or(c.Country, "-"), weekendText(c), cmp.Or(c.Until, "-"), cmp.Or(c.Problem, nextHoliday(c), "-")})
+	}
+	return a.table(rows)
+}
+
+func getCalendars(ctx context.Context, a *app, year int) (doc client.Document[map[string]client.Calendar], err error) {
+	c, err := a.client()
+	if err != nil {
+		return doc, err
+	}
+	if doc, err = c.Calendars(ctx, year); err != nil {
+		return doc, fmt.Errorf("failed to get calendars: %w", err)
+	}
+	return doc, nil
+}
+
+func weekendText(c client.Calendar) string { return cmp.Or(strings.Join(c.Weekend, ", "), "none") }
+
+func nextHoliday(c client.Calendar) string {
+	for _, day := range c.Days {
+		if !day.Working {
+			return strings.TrimSpace(day.Date + " " + day.Name)
+		}
+	}
+	return ""
+}
+
+// calendarsInspectOptions show one calendar.
+type calendarsInspectOptions struct{}
+
+func (o *calendarsInspectOptions) AddFlags(*pflag.FlagSet) {}
+
+func (o *calendarsInspectOptions) run(ctx context.Context, a *app, args []string) (err error) {
+	year := 0
+	if len(args) > 1 {
+		if year, err = strconv.Atoi(args[1]); err != nil {
+			return fmt.Errorf("%q is no year", args[1])
+		}
+	}
+	doc, err := getCalendars(ctx, a, year)
+	if err != nil {
+		return err
+	}
+	c, ok := doc.Value[args[0]]
+	if !ok {
+		return &client.Error{Status: http.StatusNotFound, Code: client.CodeNotFound, Message: "calendar not found: " + args[0], Hint: "'coflux calendars' lists those that exist"}
+	}
+	if a.json() {
+		var all map[string]json.RawMessage
+		if err := json.Unmarshal(doc.Raw, &all); err != nil {
+			return fmt.Errorf("decode the calendars: %w", err)
+		}
+		return a.printJSON(all[args[0]])
+	}
+	rows := [][]string{{"Country", strings.TrimSpace(c.Country + " " + c.CountryName)}, {"Weekend", weekendText(c)}, {"Files", strings.Join(c.Files, ", ")},
+		{"Known until", c.Until}, {"Changed by", c.ChangedBy}, {"Problem", c.Problem}}
+	if err := a.facts(slices.DeleteFunc(rows, func(row []string) bool { return row[1] == "" })); err != nil {
+		return err
+	}
+	if c.Until != "" && strconv.Itoa(year) > c.Until[:4] {
+		a.say("warning: the calendar ends on %s, so days of %d are missing", c.Until, year)
+	}
+	if len(c.Days) == 0 {
+		return nil
+	}
+	fmt.Fprintln(a.stdout)
+	rows = [][]string{{"Date", "Day", "Is", "From", "Name"}}
+	for _, day := range c.Days {
+		date, _ := time.Parse(time.DateOnly, day.Date)
+		rows = append(rows, []string{day.Date, date.Format("Mon"), map[bool]string{false: "free", true: "working"}[day.Working], day.From, day.Name})
+	}
+	return a.table(rows)
+}
+
+// calendarsSetOptions make or change a calendar.
+type calendarsSetOptions struct {
+	country                        string
+	weekend, free, working, forget []string
+	flags                          *pflag.FlagSet
+}
+
+func (o *calendarsSetOptions) AddFlags(f *pflag.FlagSet) {
+	o.flags = f
+	f.StringVar(&o.country, "country", "", "make the public holidays of this `CODE` free, as in US or DE-BY, or of none; 'coflux calendars countries' lists the codes")
+	f.StringSliceVar(&o.weekend, "weekend", nil, "the `WEEKDAYS` that are free, as in fri,sat, or none; at first those of the country, or sat,sun")
+	f.StringArrayVar(&o.free, "free", nil, "make these `DAYS` free (repeatable)")
+	f.StringArrayVar(&o.working, "working", nil, "make these `DAYS` working days, even on a weekend or a holiday (repeatable)")
+	f.StringArrayVar(&o.forget, "forget", nil, "take back --free or --working for these `DAYS`, or the import of a file with this name (repeatable)")
+}
+
+func (o *calendarsSetOptions) run(ctx context.Context, a *app, args []string) error {
+	changes := map[string]any{}
+	if o.flags.Changed("country") {
+		if changes["country"] = o.country; o.country == "none" {
+			changes["country"] = ""
+		}
+	}
+	if o.flags.Changed("weekend") {
+		changes["weekend"] = slices.DeleteFunc(append([]string{}, o.weekend...), func(day string) bool { return day == "none" })
+	}
+	var days []client.CalendarDay
+	for i, text := range slices.Concat(o.free, o.working) {
+		given, name, _ := strings.Cut(text, "=")
+		dates, err := datesOf(given)
+		if err != nil {
+			return err
+		}
+		for _, date := range dates {
+			days = append(days, client.CalendarDay{Date: date, Name: name, Working: i >= len(o.free)})
+		}
+	}
+	var forget []string
+	for _, text := range o.forget {
+		dates, err := datesOf(text)
+		if err != nil {
+			dates = []string{text} // a file
+		}
+		forget = append(forget, dates...)
+	}
+	changes["days"], changes["forget"] = days, forget
+	return setCalendar(ctx, a, args[0], changes, "Saved calendar '"+printable(args[0])+"'.")
+}
+
+// datesOf writes out a day or a range of days. A range of every year may go across New Year.
+func datesOf(text string) (dates []string, err error) {
+	first, last, _ := strings.Cut(strings.TrimSpace(text), "..")
+	layout, year := time.DateOnly, ""
+	if strings.Count(first, "-") == 1 {
+		layout, year = "01-02", "2028-" // a leap year
+	}
+	from, err := time.Parse("2006-1-2", year+first)
+	to, err2 := time.Parse("2006-1-2", year+cmp.Or(last, first))
+	if year != "" && to.Before(from) {
+		to = to.AddDate(1, 0, 0)
+	}
+	if err != nil || err2 != nil || to.Before(from) || to.After(from.AddDate(1, 0, 0)) {
+		return nil, fmt.Errorf("%q is no day: write 2027-05-14, 12-24 for every year, or a range of at most a year such as 2027-08-02..2027-08-13", text)
+	}
+	for day := from; !day.After(to); day = day.AddDate(0, 0, 1) {
+		dates = append(dates, day.Format(layout))
+	}
+	return dates, nil
+}
+
+// setCalendar sends changes, and says what the calendar is like afterwards.
+func setCalendar(ctx context.Context, a *app, name string, changes map[string]any, did string) error {
+	c, err := a.client()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	defer cancel()
+	if err := c.SetCalendar(ctx, name, changes); err != nil {
+		return err
+	}
+	doc, err := c.Calendars(ctx, 0)
+	if err != nil {
+		return fmt.Errorf("calendar %s is saved, but cannot be read: %w", name, err)
+	}
+	now := doc.Value[name]
+	if a.json() {
+		return a.printJSONValue(now)
+	}
+	if next := nextHoliday(now); next != "" {
+		did += " Its next holiday is " + printable(next) + "."
+	}
+	if now.Until != "" {
+		did += " It knows the days until " + now.Until + "."
+	}
+	if _, given := changes["country"]; given && now.Country != "" && slices.ContainsFunc(holidays.All(), func(p *holidays.Place) bool { return strings.HasPrefix(p.Code, now.Country+"-") }) {
+		a.say("%s has only the holidays of the whole country. 'coflux calendars countries %[1]s' lists its regions, which may have more.", now.Country)
+	}
+	_, err = fmt.Fprintln(a.stdout, did)
+	return err
+}
+
+// calendarsDeleteOptions remove a calendar.
+type calendarsDeleteOptions struct{}
+
+func (o *calendarsDeleteOptions) AddFlags(*pflag.FlagSet) {}
+
+func (o *calendarsDeleteOptions) run(ctx context.Context, a *app, args []string) error {
+	c, err := a.client()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	defer cancel()
+	if err := c.DeleteCalendar(ctx, args[0]); err != nil {
+		return err
+	}
+	if a.json() {
+		return a.printJSONValue(map[string]string{"name": args[0]})
+	}
+	_, err = fmt.Fprintf(a.stdout, "Deleted calendar '%s'.\n", printable(args[0]))
+	return err
+}
+
+// calendarsCountriesOptions list the places whose holidays the program knows.
+type calendarsCountriesOptions struct{}
+
+func (o *calendarsCountriesOptions) AddFlags(*pflag.FlagSet) {}
+
+func (o *calendarsCountriesOptions) run(_ context.Context, a *app, args []string) (err error) {
+	var country *holidays.Place
+	if len(args) > 0 {
+		if country, err = holidays.Find(args[0]); err != nil {
+			return err
+		}
+	}
+	rows, doc := [][]string{{"Code", "Known until", "Name"}}, map[string]map[string]string{}
+	for _, p := range holidays.All() {
+		if p == country || p.Country() == country {
+			rows, doc[p.Code] = append(rows, []string{p.Code, p.Until, p.Name}), map[string]string{"name": p.Name, "until": p.Until}
+		}
+	}
+	if a.json() {
+		return a.printJSONValue(doc)
+	}
+	return a.table(rows)
+}
+
+// warnOfCalendars names the schedules in the code that cannot start because of their calendar. It is only advice, so it is silent if it cannot ask.
+func warnOfCalendars(ctx context.Context, a *app, c *client.Client, workspace string) {
+	doc, _ := c.Schedules(ctx, workspace)
+	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
+		if s := doc.Value[name]; s.Declared && s.Blocked != "" {
+			a.say("warning: the schedule %s cannot start: %s", name, s.Blocked)
+		}
+	}
+}

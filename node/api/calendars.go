@@ -1,0 +1,120 @@
+package api
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/holidays"
+)
+
+// weekdays are the names of the days of the week, by their numbers.
+var weekdays = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
+
+// calendars lists the calendars of the mesh by name.
+func (s *Server) calendars(w http.ResponseWriter, r *http.Request) error {
+	year, err := number(r, "year", 0, holidays.FirstYear, 2200)
+	if err != nil {
+		return err
+	}
+	reading, err := s.read(w, r)
+	if err != nil {
+		return err
+	}
+	from := time.UnixMilli(reading.View.Time()).UTC()
+	if year != 0 {
+		from = time.Date(int(year), time.January, 1, 0, 0, 0, 0, time.UTC)
+	}
+	doc := map[string]client.Calendar{}
+	for c := range reading.View.Calendars() {
+		doc[c.Name] = newCalendarDoc(c, from)
+	}
+	writeJSON(w, http.StatusOK, doc)
+	return nil
+}
+
+// newCalendarDoc describes a calendar with the days of the year that begins at from.
+func newCalendarDoc(c *state.Calendar, from time.Time) client.Calendar {
+	doc := client.Calendar{Country: c.Country, Weekend: []string{}, Files: []string{}, Days: []client.CalendarDay{}, ChangedAt: c.At, ChangedBy: c.By}
+	for _, i := range c.Imports {
+		doc.Files = append(doc.Files, i.File)
+	}
+	days, err := scheduler.NewWorkdays(c)
+	if err != nil {
+		doc.Problem = asError(err).Message
+		return doc
+	}
+	if doc.Until = days.Until; days.Place != nil {
+		doc.CountryName = days.Place.Name
+	}
+	for n := 1; n <= 7; n++ {
+		if slices.Contains(days.Weekend, time.Weekday(n%7)) {
+			doc.Weekend = append(doc.Weekend, weekdays[n%7])
+		}
+	}
+	for day := from; day.Before(from.AddDate(1, 0, 0)); day = day.AddDate(0, 0, 1) {
+		if found, special := days.Day(day); special {
+			doc.Days = append(doc.Days, client.CalendarDay{Date: day.Format(time.DateOnly), Name: found.Name, Working: found.Working, From: found.From})
+		}
+	}
+	return doc
+}
+
+func (s *Server) setCalendar(w http.ResponseWriter, r *http.Request) error {
+	b, err := readBody(w, r)
+	if err != nil {
+		return err
+	}
+	q := &scheduler.SetCalendar{RequestID: b.requestID(), Name: b.required("name", plainText, maxName)}
+	var weekend []string
+	var days []client.CalendarDay
+	var file *client.CalendarImport
+	b.into("country", &q.Country)
+	b.into("weekend", &weekend)
+	b.into("forget", &q.Forget)
+	b.into("days", &days)
+	b.into("import", &file)
+	for _, name := range weekend {
+		day := slices.IndexFunc(weekdays, func(short string) bool { return strings.HasPrefix(strings.ToLower(name), short) })
+		if day < 0 {
+			b.takes("weekend", "days of the week, from mon to sun")
+		}
+		q.Weekend = append(q.Weekend, day)
+	}
+	q.NoWeekend, q.Days = b.has("weekend") && len(weekend) == 0, calendarDays(days)
+	if file != nil {
+		q.Import = &state.CalendarImport{File: file.File, Days: calendarDays(file.Days), Until: file.Until}
+	}
+	return s.changeCalendar(w, r, b, q, &q.RequestID)
+}
+
+func calendarDays(given []client.CalendarDay) (days []state.CalendarDay) {
+	for _, day := range given {
+		days = append(days, state.CalendarDay{Date: day.Date, Name: day.Name, Working: day.Working})
+	}
+	return days
+}
+
+func (s *Server) deleteCalendar(w http.ResponseWriter, r *http.Request) error {
+	b, err := readBody(w, r)
+	if err != nil {
+		return err
+	}
+	q := &scheduler.DeleteCalendar{RequestID: b.requestID(), Name: b.required("name", plainText, maxName)}
+	return s.changeCalendar(w, r, b, q, &q.RequestID)
+}
+
+func (s *Server) changeCalendar(w http.ResponseWriter, r *http.Request, b *body, q scheduler.Request, id *string) error {
+	if err := b.err(); err != nil {
+		return err
+	}
+	if _, err := s.decideOnce(w, r, q, id); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}

@@ -1,0 +1,204 @@
+package scheduler
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/holidays"
+)
+
+const (
+	maxCalendars = 100
+	// maxCalendarDays is how many days a calendar has from people and files together, and maxDayName how many characters the name of one has.
+	maxCalendarDays = 3000
+	maxDayName      = 100
+	maxImports      = 50
+
+	calendarNames = "a calendar's name is letters, digits, _, - and dots, at most 100"
+	// skippedFree is why there is no run for a due time on a holiday that came with a new version.
+	skippedFree = "a free day"
+)
+
+// inWords is a schedule such as "last working day", which older versions cannot read.
+var inWords = state.Format{Schema: 2, Release: "0.1.0", What: "a schedule that counts working days"}
+
+// SetCalendar makes a calendar, or changes what the request gives. The next due times of its schedules move with it.
+type SetCalendar struct {
+	RequestID, Name string // RequestID as in PutSchedule
+	// Country is a code or a name, and "" takes the country away. Weekend has days of the week, 0 = Sunday. With nil, they stay.
+	Country *string
+	Weekend []int
+	// NoWeekend makes all days of the week working days.
+	NoWeekend bool
+	// Forget are dates that were given by hand, or names of imported files. Days are added after that.
+	Forget []string
+	Days   []state.CalendarDay
+	// Import replaces the days of the file with that name.
+	Import *state.CalendarImport
+}
+
+func (r *SetCalendar) decide(d *decision) (Answer, error) {
+	if known, err := d.repeated(r.RequestID); known != "" || err != nil {
+		return Answer{}, err
+	}
+	old, c := d.Calendar(r.Name), &state.Calendar{Name: r.Name}
+	switch {
+	case old != nil:
+		*c = *old
+	case !scheduleName.MatchString(r.Name):
+		return Answer{}, refuse(CodeBadRequest, calendarNames)
+	case len(slices.Collect(d.Calendars())) >= maxCalendars:
+		return Answer{}, refuse(CodeTooLarge, "a mesh has at most %d calendars: delete one first", maxCalendars)
+	}
+	if err := r.setWeek(c); err != nil {
+		return Answer{}, err
+	}
+	if err := r.setDays(c); err != nil {
+		return Answer{}, err
+	}
+	c.At, c.By = d.now, d.author()
+	d.Put(c)
+	for _, s := range following(&d.View, c.Name) {
+		d.moveDue(s, old, c)
+	}
+	d.noted(r.RequestID, noRun)
+	return Answer{}, nil
+}
+
+func (r *SetCalendar) setWeek(c *state.Calendar) error {
+	if r.Country != nil {
+		if c.Country = ""; *r.Country != "" {
+			place, err := holidays.Find(*r.Country)
+			if err != nil {
+				return refuse(CodeBadRequest, "%s", err)
+			}
+			c.Country = place.Code
+		}
+	}
+	if len(r.Weekend) > 0 || r.NoWeekend {
+		c.Weekend, c.OwnWeekend = slices.Compact(slices.Sorted(slices.Values(r.Weekend))), true
+	}
+	if n := len(c.Weekend); n > 0 && (c.Weekend[0] < 0 || c.Weekend[n-1] > 6) {
+		return refuse(CodeBadRequest, "a weekend has days of the week")
+	}
+	return nil
+}
+
+func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
+	c.Days, c.Imports = slices.Clone(c.Days), slices.Clone(c.Imports)
+	size := func() int { return len(c.Days) + len(c.Imports) }
+	before := size()
+	for _, gone := range r.Forget {
+		c.Days = slices.DeleteFunc(c.Days, func(day state.CalendarDay) bool { return day.Date == gone })
+		c.Imports = slices.DeleteFunc(c.Imports, func(i state.CalendarImport) bool { return i.File == gone })
+	}
+	if len(r.Forget) > 0 && size() == before {
+		return &Error{Code: CodeNotFound, Message: "calendar " + c.Name + " has no day or file " + line(r.Forget[0]) + " of its own",
+			Hint: "to work on a public holiday or on a day of a file, set it as a working day"}
+	}
+	if c.Days, err = checkedDays(append(c.Days, r.Days...)); err != nil {
+		return err
+	}
+	if r.Import != nil {
+		i := *r.Import
+		if _, err := time.Parse(time.DateOnly, i.Until); i.File == "" || utf8.RuneCountInString(i.File) > 255 || i.Until != "" && err != nil {
+			return refuse(CodeBadRequest, "an import needs the name of its file, and its end is a date such as 2040-12-31")
+		}
+		if i.Days, err = checkedDays(i.Days); err != nil {
+			return err
+		}
+		c.Imports = append(slices.DeleteFunc(c.Imports, func(old state.CalendarImport) bool { return old.File == i.File }), i)
+		slices.SortFunc(c.Imports, func(a, b state.CalendarImport) int { return strings.Compare(a.File, b.File) })
+	}
+	total := len(c.Days)
+	for _, i := range c.Imports {
+		total += len(i.Days)
+	}
+	if total > maxCalendarDays || len(c.Imports) > maxImports {
+		return refuse(CodeTooLarge, "a calendar has at most %d days of its own and %d files, and this one would have %d and %d: forget old ones first",
+			maxCalendarDays, maxImports, total, len(c.Imports))
+	}
+	return nil
+}
+
+// checkedDays sorts days. Of two with the same date, the later one counts.
+func checkedDays(days []state.CalendarDay) ([]state.CalendarDay, error) {
+	byDate := map[string]state.CalendarDay{}
+	for _, day := range days {
+		_, once := time.Parse(time.DateOnly, day.Date)
+		if _, yearly := time.Parse(time.DateOnly, "2028-"+day.Date); once != nil && yearly != nil {
+			return nil, refuse(CodeBadRequest, "%q is no day: write 2027-12-24, or 12-24 for every year", line(day.Date))
+		}
+		if utf8.RuneCountInString(day.Name) > maxDayName {
+			return nil, refuse(CodeBadRequest, "the name of %s has more than %d characters", day.Date, maxDayName)
+		}
+		byDate[day.Date] = day
+	}
+	return slices.SortedFunc(maps.Values(byDate), func(a, b state.CalendarDay) int { return strings.Compare(a.Date, b.Date) }), nil
+}
+
+// following are the schedules of all workspaces that name a calendar.
+func following(v *state.View, calendar string) (found []*state.Schedule) {
+	for s := range v.AllSchedules() {
+		if w := v.Workspace(s.Workspace); s.Plan.Calendar == calendar && !s.Removed && w != nil && w.Live() {
+			found = append(found, s)
+		}
+	}
+	return found
+}
+
+// moveDue moves the next due time of a schedule whose calendar has changed. No time that has passed becomes due. If the next one is moved into the past,
+// as when tomorrow was the last working day, it counts as missed, so that alerts tell of it.
+func (d *decision) moveDue(s *state.Schedule, old, c *state.Calendar) {
+	table, err := timetable(s.Plan, c)
+	if err != nil {
+		return // Blocked says why
+	}
+	f, after := d.firing(s), d.now-s.Delay()
+	if s.Due > 0 {
+		after = min(after, s.Due-1)
+	}
+	if f.next(table, after, ""); f.Due == s.Due {
+		return
+	}
+	if before, err := timetable(s.Plan, old); err == nil && s.Active() && s.Due > 0 && f.Due > s.Due && table.Moves() {
+		const month = 31 * 24 * 60 * 60_000
+		if first := table.Next(max(after-month, s.CreatedAt)); first > 0 && first <= after {
+			if last := table.Latest(first, after); before.Next(last-1) != last {
+				f.skip(last, 0, skippedMissed)
+			}
+		}
+	}
+	d.Put(&f.Schedule)
+}
+
+// DeleteCalendar removes a calendar that no schedule names.
+type DeleteCalendar struct {
+	RequestID, Name string // RequestID as in PutSchedule
+}
+
+func (r *DeleteCalendar) decide(d *decision) (Answer, error) {
+	if known, err := d.repeated(r.RequestID); known != "" || err != nil {
+		return Answer{}, err
+	}
+	c := d.Calendar(r.Name)
+	if c == nil {
+		return Answer{}, &Error{Code: CodeNotFound, Message: "there is no calendar " + r.Name, Hint: "'coflux calendars' lists those that exist"}
+	}
+	if users := following(&d.View, r.Name); len(users) > 0 {
+		err := refuse(CodeBadRequest, "calendar %s is in use: schedule %s of workspace %s follows it", r.Name, users[0].Name, d.Workspace(users[0].Workspace).Name)
+		err.Hint = "first change or delete the schedules that name it"
+		return Answer{}, err
+	}
+	d.Delete(c)
+	d.noted(r.RequestID, noRun)
+	return Answer{}, nil
+}
+
+func noCalendar(name string) *Error {
+	return refuse(CodeNotFound, "there is no calendar %s: 'coflux calendars set %[1]s --country CODE' makes it", name)
+}

@@ -1,0 +1,152 @@
+package scheduler
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// banking is a rig with the calendar bank and a schedule s that follows it. It begins on Thursday, 2026-01-01, at 12:00 UTC, and the 6th is a holiday.
+func banking(t *testing.T, plan state.Plan) (*rig, string) {
+	r, w := scheduling(t, state.Plan{Cron: "@yearly"})
+	r.ok(&SetCalendar{Name: "bank", Country: new("de-by")})
+	plan.Calendar, plan.Overlap = "bank", state.OverlapAllow
+	r.ok(&PutSchedule{Workspace: w, Name: "s", Plan: plan, Given: []string{"Cron", "Calendar", "FreeDay", "CatchUp", "Overlap"}})
+	return r, w
+}
+
+// wantDays compares the outcomes and the waiting times of a schedule, and then its next due time, as days of the month.
+func (r *rig) wantDays(workspace, name, want string) {
+	r.Helper()
+	day := func(at int64) string { return time.UnixMilli(at).UTC().Format("2") }
+	s := r.store.View().Schedule(workspace, name)
+	var got []string
+	for _, o := range s.Past {
+		got = append(got, strings.TrimSpace(day(o.At)+" "+o.Skipped))
+	}
+	for _, at := range s.Waiting {
+		got = append(got, day(at)+" waits")
+	}
+	if s.Due > 0 {
+		got = append(got, "next "+day(s.Due))
+	}
+	if strings.Join(got, ", ") != want {
+		r.Errorf("%v, want %s", got, want)
+	}
+}
+
+func free(date string) *SetCalendar {
+	return &SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: date}}}
+}
+
+func TestAChangedCalendarMovesTheNextDueTime(t *testing.T) {
+	t.Parallel()
+	r, w := banking(t, state.Plan{Cron: "0 6 * * *"})
+	r.at("2 06:00:00")
+	r.wantDays(w, "s", "2, next 5")
+	r.ok(free("01-05"))
+	r.wantDays(w, "s", "2, next 7")
+	r.ok(&SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: "2026-01-06", Working: true}}})
+	r.wantDays(w, "s", "2, next 6")
+	r.ok(&SetCalendar{Name: "bank", Forget: []string{"01-05"}})
+	r.wantDays(w, "s", "2, next 5")
+	r.at("3 12:00:00")
+	r.ok(&SetCalendar{Name: "bank", NoWeekend: true}) // no time that has passed becomes due
+	r.wantDays(w, "s", "2, next 4")
+}
+
+func TestFreeDaysAreNotMissed(t *testing.T) {
+	t.Parallel()
+	r, w := banking(t, state.Plan{Cron: "0 6 * * *", CatchUp: state.CatchUpAll})
+	r.at("7 12:00:00")
+	r.wantDays(w, "s", "2, 5 waits, 7 waits, next 8")
+
+	r, w = banking(t, state.Plan{Cron: "0 6 * * *", CatchUp: DefaultCatchUp})
+	r.at("2 06:00:00")
+	r.at("4 12:00:00")
+	r.wantDays(w, "s", "2, next 5")
+}
+
+func TestADueTimeThatMovesIntoThePastIsMissed(t *testing.T) {
+	t.Parallel()
+	r, w := banking(t, state.Plan{Cron: "last working day at 6:00"})
+	r.at("29 12:00:00")
+	r.wantDays(w, "s", "next 30")
+	r.ok(free("2026-01-30"))
+	r.wantDays(w, "s", "29 missed, next 27")
+}
+
+func TestAMissingCalendarIsSaid(t *testing.T) {
+	t.Parallel()
+	r, w := scheduling(t, state.Plan{Cron: "@yearly"})
+	plan := state.Plan{Cron: "0 6 * * *", Calendar: "bank"}
+	r.refused(CodeNotFound, &PutSchedule{Workspace: w, Name: "s", Plan: plan, Given: []string{"Calendar"}})
+	register := &RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Schedule: &plan}}}}}
+	if f := formatOf(state.Introduced, register); f.What != "a calendar" {
+		t.Errorf("an older leader would drop the calendar: %+v", f)
+	}
+	r.ok(register)
+	blocked := func() string { return Blocked(r.store.View(), r.store.View().Schedule(w, "m/flow")) }
+	r.at("2 12:00:00")
+	if r.wantDays(w, "m/flow", ""); !strings.Contains(blocked(), "there is no calendar bank") {
+		t.Error(blocked())
+	}
+	r.ok(&SetCalendar{Name: "bank"})
+	if r.wantDays(w, "m/flow", "next 5"); blocked() != "" {
+		t.Error(blocked())
+	}
+	r.refused(CodeBadRequest, &DeleteCalendar{Name: "bank"})
+	r.ok(&ArchiveModule{Workspace: w, Module: "m"})
+	r.ok(&DeleteCalendar{Name: "bank"})
+}
+
+func TestNothingStartsAfterTheEndOfACalendar(t *testing.T) {
+	t.Parallel()
+	r, w := banking(t, state.Plan{Cron: "0 6 * * *"})
+	r.ok(&SetCalendar{Name: "bank", Import: &state.CalendarImport{File: "a.ics", Until: "2026-01-02"}})
+	r.at("2 06:00:00")
+	if why := Blocked(r.store.View(), r.store.View().Schedule(w, "s")); !strings.Contains(why, "ends on 2026-01-02") {
+		t.Error(why)
+	}
+	r.at("5 06:00:00")
+	if s := r.store.View().Schedule(w, "s"); !s.Paused || !strings.Contains(s.Reason, "import the file again") || len(s.Past) != 1 {
+		t.Errorf("%+v", s)
+	}
+}
+
+func TestWhatCalendarsRefuse(t *testing.T) {
+	t.Parallel()
+	r, w := banking(t, state.Plan{Cron: "@daily"})
+	for _, q := range []Request{
+		&SetCalendar{Name: "a b"}, &SetCalendar{Name: "bank", Country: new("Atlantis")}, &SetCalendar{Name: "bank", Weekend: []int{7}}, free("2026-02-30"), free("24.12."),
+		&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{Cron: "@weekly"}, Given: []string{"Cron"}}, // only on Sundays
+		&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{Cron: "25th working day"}, Given: []string{"Cron"}},
+		&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{FreeDay: "after"}, Given: []string{"Calendar", "FreeDay"}},
+	} {
+		r.refused(CodeBadRequest, q)
+	}
+	r.refused(CodeNotFound, &SetCalendar{Name: "bank", Forget: []string{"2026-01-06"}})
+	r.refused(CodeNotFound, &DeleteCalendar{Name: "shop"})
+}
+
+func TestTheTableInTheDocumentation(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("../node/docs/calendars.md")
+	rows := regexp.MustCompile("(?m)^\\| `(.*working day.*)` \\| (\\w+ \\d+) \\|$").FindAllStringSubmatch(string(text), -1)
+	if len(rows) == 0 {
+		t.Fatal("it has no examples", err)
+	}
+	for _, row := range rows {
+		table, err := timetable(state.Plan{Cron: row[1], Calendar: "c"}, &state.Calendar{Country: "GB-ENG"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := time.UnixMilli(table.Next(time.Date(2027, 5, 1, 0, 0, 0, 0, time.UTC).UnixMilli())).UTC().Format("Monday 2"); got != row[2] {
+			t.Errorf("%s: %s", row[0], got)
+		}
+	}
+}

@@ -1,0 +1,125 @@
+package cron
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// phrase is a day that is counted in working days, such as "first working day after the 15th".
+type phrase struct {
+	// nth is which working day is meant, 0 for each. step is 1 if they are counted forwards, and -1 if backwards.
+	nth, step int
+	// months is the length of the period in which they are counted, 0 for a week.
+	months int
+	// from is the day of the month next to which counting begins, 0 for the edge of the period. With including, that day counts as well.
+	from      int
+	including bool
+}
+
+var (
+	workingDay = regexp.MustCompile(`(working|business|work)[ -]?days?`)
+	timeOfDay  = regexp.MustCompile(`,? (?:at )?(\d{1,2})(?:[:.](\d\d))? ?(am|pm)?$`)
+	phrased    = regexp.MustCompile(`^(?:on )?(?:the |every |each )?(?:(\w+)[ -](?:to[ -])?)??(last )?working day` +
+		`(?: (on or )?(after|before) (?:the )?(\d{1,2})(?:st|nd|rd|th|\.)?)?(?: (?:of|in) (?:the |each |every |a )?(week|month|quarter|year))?$`)
+	numbered = regexp.MustCompile(`^(\d{1,2})(?:st|nd|rd|th)$`)
+	ordinals = []string{"first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth"}
+
+	errPhrase = errors.New(`is not understood: write it like "last working day at 18:00", "3rd working day of the quarter at 6:00" or "first working day after the 15th at 9:30"`)
+)
+
+// parsePhrase reads a text in lower case that speaks of working days. Without a time of the day, it means midnight.
+func parsePhrase(text string) (*expression, error) {
+	text = workingDay.ReplaceAllString(strings.Join(strings.Fields(text), " "), "working day")
+	e, found := &expression{minutes: 1, hours: 1}, phrased.FindStringSubmatch(text)
+	if at := timeOfDay.FindStringSubmatch(text); found == nil && at != nil {
+		hour, _ := strconv.Atoi(at[1])
+		minute, _ := strconv.Atoi(at[2])
+		if hour > 23 || minute > 59 || at[3] != "" && (hour < 1 || hour > 12) {
+			return nil, fmt.Errorf("has no valid time of the day: %q", strings.TrimLeft(at[0], ", "))
+		}
+		if at[3] != "" {
+			hour = hour%12 + map[string]int{"pm": 12}[at[3]]
+		}
+		e.minutes, e.hours, found = 1<<minute, 1<<hour, phrased.FindStringSubmatch(strings.TrimSuffix(text, at[0]))
+	}
+	if found == nil {
+		return nil, errPhrase
+	}
+	count, last, side, period := found[1], found[2] != "", found[4], cmp.Or(found[6], "month")
+	p := &phrase{nth: slices.Index(ordinals, count) + 1, step: 1, months: map[string]int{"month": 1, "quarter": 3, "year": 12}[period], including: found[3] != ""}
+	if n := numbered.FindStringSubmatch(count); n != nil {
+		p.nth, _ = strconv.Atoi(n[1])
+	}
+	if count == "" && last {
+		p.nth = 1
+	}
+	if last || side == Before {
+		p.step = -1
+	}
+	p.from, _ = strconv.Atoi(found[5])
+	if count != "" && p.nth == 0 || side != "" && (p.nth == 0 || p.from < 1 || p.from > 31 || p.months != 1 || last && side == After) {
+		return nil, errPhrase
+	}
+	e.phrase = p
+	return e, nil
+}
+
+// days are those of a month that the phrase means. They may be counted from a day of another month.
+func (p *phrase) days(first time.Time, calendar Calendar) (set uint64) {
+	next := first.AddDate(0, 1, 0)
+	add := func(day time.Time, found bool) {
+		if found && !day.Before(first) && day.Before(next) {
+			set |= 1 << day.Day()
+		}
+	}
+	switch {
+	case p.nth == 0:
+		for day := first; day.Before(next); day = day.AddDate(0, 0, 1) {
+			add(day, calendar(day))
+		}
+	case p.from > 0:
+		for back := range 12 {
+			month := first.AddDate(0, -back*p.step, 0)
+			day := month.AddDate(0, 0, min(p.from, month.AddDate(0, 1, -1).Day())-1)
+			if !p.including {
+				day = day.AddDate(0, 0, p.step)
+			}
+			add(p.count(day, longestBreak, calendar))
+		}
+	case p.months == 0:
+		for monday := first.AddDate(0, 0, -(int(first.Weekday())+6)%7); monday.Before(next); monday = monday.AddDate(0, 0, 7) {
+			add(p.within(monday, monday.AddDate(0, 0, 7), calendar))
+		}
+	default:
+		start := first.AddDate(0, -(int(first.Month())-1)%p.months, 0)
+		add(p.within(start, start.AddDate(0, p.months, 0), calendar))
+	}
+	return set
+}
+
+// within finds the day in a period, which ends before end.
+func (p *phrase) within(start, end time.Time, calendar Calendar) (day time.Time, found bool) {
+	length := int(end.Sub(start) / (24 * time.Hour))
+	if p.step < 0 {
+		start = end.AddDate(0, 0, -1)
+	}
+	return p.count(start, length, calendar)
+}
+
+// count finds the day among a number of days from one on.
+func (p *phrase) count(day time.Time, among int, calendar Calendar) (_ time.Time, found bool) {
+	for left := p.nth; among > 0; day, among = day.AddDate(0, 0, p.step), among-1 {
+		if calendar(day) {
+			if left--; left == 0 {
+				return day, true
+			}
+		}
+	}
+	return day, false
+}

@@ -1,0 +1,108 @@
+package cron
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Calendar tells whether people work on a day, which is given as a time on it.
+type Calendar func(day time.Time) bool
+
+// mondayToFriday is the calendar of a schedule that names none.
+func mondayToFriday(day time.Time) bool {
+	return day.Weekday() != time.Saturday && day.Weekday() != time.Sunday
+}
+
+// What becomes of a due time on a free day. The texts are stored, so they are for ever.
+const (
+	Skip   = "skip"
+	Before = "before"
+	After  = "after"
+)
+
+const (
+	// workingYears is how far ahead a due time is looked for if it depends on working days.
+	workingYears = 40
+	// longestBreak is how many free days in a row a due time is moved across.
+	longestBreak = 366
+)
+
+// Follow limits the due times to the working days of a calendar. freeDay is Skip, Before or After, and "" is Skip. Due times that are moved to the
+// same day become one.
+func (t *Timetable) Follow(calendar Calendar, freeDay string) error {
+	switch {
+	case freeDay != "" && freeDay != Skip && freeDay != Before && freeDay != After:
+		return fmt.Errorf("on a free day, a schedule can skip, or run before or after, not %q", freeDay)
+	case t.every > 0 && (freeDay == Before || freeDay == After):
+		return errors.New("an interval can only skip free days: give a cron expression to run before or after them")
+	}
+	t.calendar, t.freeDay = calendar, freeDay
+	return nil
+}
+
+// InWords tells whether the schedule is written as in "last working day".
+func (t *Timetable) InWords() bool { return t.expression != nil && t.phrase != nil }
+
+// Moves tells whether a free day moves due times instead of dropping them.
+func (t *Timetable) Moves() bool {
+	return t.expression != nil && (t.freeDay == Before || t.freeDay == After || t.phrase != nil && t.phrase.nth > 0 || t.monthDays.countsWorkingDays())
+}
+
+// Free tells whether a time is on a free day of the schedule's calendar.
+func (t *Timetable) Free(at int64) bool {
+	return t.calendar != nil && !t.calendar(time.UnixMilli(at).In(t.loc))
+}
+
+// nextInterval is Next for an interval.
+func (t *Timetable) nextInterval(after int64) int64 {
+	const hour = 60 * 60 * 1000
+	for end := after + workingYears*MaxEvery; after < end; {
+		at := (after/t.every + 1) * t.every
+		if !t.Free(at) {
+			return at
+		}
+		// Days have 23 hours or more, so this never passes the next midnight, however the clock is changed.
+		h, m, s := time.UnixMilli(at).In(t.loc).Clock()
+		after = at + max(0, 22*hour-int64(h*3600+m*60+s)*1000)
+		if h >= 22 {
+			after = max(at, (at/(hour/4)+1)*(hour/4)-1) // in all zones, days begin at a quarter of an hour
+		}
+	}
+	return 0
+}
+
+// days are those of a month on which the schedule is due.
+func (t *Timetable) days(first time.Time) (set uint64) {
+	if t.phrase != nil {
+		if t.calendar == nil {
+			return t.phrase.days(first, mondayToFriday)
+		}
+		return t.phrase.days(first, t.calendar)
+	}
+	if t.calendar == nil {
+		return t.allowed(first, mondayToFriday)
+	}
+	months := map[time.Time]uint64{}
+	allows := func(day time.Time) bool {
+		of := day.AddDate(0, 0, 1-day.Day())
+		if _, ok := months[of]; !ok {
+			months[of] = t.allowed(of, t.calendar)
+		}
+		return months[of]>>day.Day()&1 == 1
+	}
+	towards := map[string]int{Before: 1, After: -1}[t.freeDay] // the free days for which a working day stands in
+	for day := first; day.Month() == first.Month(); day = day.AddDate(0, 0, 1) {
+		due := allows(day)
+		if !due && towards == 0 || !t.calendar(day) {
+			continue
+		}
+		for n := 1; !due && n <= longestBreak && !t.calendar(day.AddDate(0, 0, n*towards)); n++ {
+			due = allows(day.AddDate(0, 0, n*towards))
+		}
+		if due {
+			set |= 1 << day.Day()
+		}
+	}
+	return set
+}

@@ -1,0 +1,156 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler/cron"
+	"github.com/coflux-mesh/coflux/scheduler/holidays"
+)
+
+// Workdays is a calendar together with the public holidays of its country.
+type Workdays struct {
+	// Place is nil if the calendar has no country.
+	Place   *holidays.Place
+	Weekend []time.Weekday
+	// Until is the last date that the calendar knows, "" if it has no end. Ends says that in a sentence, with the remedy.
+	Until, Ends string
+
+	// layers have days by their dates. The first one that knows a day decides.
+	layers []map[string]Workday
+}
+
+// Workday is what a calendar says about a day. From is "hand", the name of a file or the code of a country.
+type Workday struct {
+	Name, From string
+	Working    bool
+}
+
+// NewWorkdays fails if a newer version has set a country that this one does not know.
+func NewWorkdays(c *state.Calendar) (*Workdays, error) {
+	w := &Workdays{Weekend: []time.Weekday{time.Sunday, time.Saturday}}
+	add := func(from string, days []state.CalendarDay) {
+		layer := make(map[string]Workday, len(days))
+		for _, day := range days {
+			layer[day.Date] = Workday{day.Name, from, day.Working}
+		}
+		w.layers = append(w.layers, layer)
+	}
+	ends := func(until, why string) {
+		if until != "" && (w.Until == "" || until < w.Until) {
+			w.Until, w.Ends = until, fmt.Sprintf("calendar %s ends on %s, %s", c.Name, until, why)
+		}
+	}
+	add("hand", c.Days)
+	for _, i := range c.Imports {
+		add(i.File, i.Days)
+		ends(i.Until, "with the repeats of "+i.File+": import the file again")
+	}
+	if c.Country != "" {
+		var err error
+		if w.Place, err = holidays.Find(c.Country); err != nil {
+			return nil, refuse(CodeBadRequest, "calendar %s: %s", c.Name, err)
+		}
+		layer := map[string]Workday{}
+		for date, day := range w.Place.Days() {
+			layer[date] = Workday{day.Name, c.Country, day.Working}
+		}
+		w.layers, w.Weekend = append(w.layers, layer), w.Place.Weekend
+		ends(w.Place.Until, "with the public holidays of "+c.Country+" that this version knows: upgrade the nodes")
+	}
+	if c.OwnWeekend {
+		w.Weekend = nil
+		for _, day := range c.Weekend {
+			w.Weekend = append(w.Weekend, time.Weekday(day))
+		}
+	}
+	return w, nil
+}
+
+// Day says what a day is. It is special unless only the day of the week decides.
+func (w *Workdays) Day(day time.Time) (_ Workday, special bool) {
+	date := day.Format(time.DateOnly)
+	for _, layer := range w.layers {
+		for _, key := range [...]string{date, date[5:]} {
+			if found, ok := layer[key]; ok {
+				return found, true
+			}
+		}
+	}
+	return Workday{Working: !slices.Contains(w.Weekend, day.Weekday())}, false
+}
+
+func (w *Workdays) working(day time.Time) bool {
+	found, _ := w.Day(day)
+	return found.Working
+}
+
+// Timetable gives the due times of a schedule, with its calendar.
+type Timetable struct {
+	*cron.Timetable
+	days *Workdays // nil without a calendar
+}
+
+// NewTimetable fails with CodeNotFound if the calendar of the plan is missing, and nothing else is wrong.
+func NewTimetable(v *state.View, p state.Plan) (*Timetable, error) {
+	return timetable(p, v.Calendar(p.Calendar))
+}
+
+func timetable(p state.Plan, c *state.Calendar) (*Timetable, error) {
+	times, err := ParseTiming(p)
+	if err != nil {
+		return nil, refuse(CodeBadRequest, "%s", err)
+	}
+	t := &Timetable{Timetable: times}
+	if p.Calendar == "" {
+		return t, nil
+	}
+	if c == nil {
+		return nil, noCalendar(p.Calendar)
+	}
+	if t.days, err = NewWorkdays(c); err != nil {
+		return nil, err
+	}
+	return t, t.Follow(t.days.working, p.FreeDay)
+}
+
+// ParseTiming checks what a plan says about its due times, without looking for its calendar. The result does not follow that yet.
+func ParseTiming(p state.Plan) (*cron.Timetable, error) {
+	t, err := cron.Parse(p.Cron, p.Every, p.Zone)
+	switch {
+	case err != nil:
+		return nil, err
+	case p.Calendar == "" && p.FreeDay != "":
+		return nil, fmt.Errorf("%q says what happens on the free days of a calendar, so name a calendar, too", p.FreeDay)
+	case p.Calendar != "" && !scheduleName.MatchString(p.Calendar):
+		return nil, fmt.Errorf("%q cannot be a calendar: %s", p.Calendar, calendarNames)
+	}
+	return t, t.Follow(nil, p.FreeDay)
+}
+
+// Known tells whether a time lies before the end of the calendar. Later due times are guesses, and start nothing.
+func (t *Timetable) Known(at int64) bool {
+	return t.days == nil || t.days.Until == "" || t.Text(at)[:len(time.DateOnly)] <= t.days.Until
+}
+
+// Blocked says in a sentence why the calendar of a schedule lets it start no further run, "" if it does.
+func Blocked(v *state.View, s *state.Schedule) string {
+	if s.Plan.Calendar == "" {
+		return ""
+	}
+	switch table, err := NewTimetable(v, s.Plan); {
+	case err != nil:
+		return asError(err).Message
+	case s.Due == 0:
+		return neverDue(s.Plan)
+	case !table.Known(s.Due):
+		return table.days.Ends
+	}
+	return ""
+}
+
+func neverDue(p state.Plan) string {
+	return "all its due times are on free days of calendar " + p.Calendar
+}
