@@ -43,6 +43,7 @@ func newAPI(n *Node) *api.Server {
 		Project:        n.cfg.Project,
 		StoreValue:     agent.Values{Blobs: n.blobs}.Text,
 		ReadsStream:    n.readsStream,
+		Looks:          n.looks,
 		AttachWorker:   n.attachWorker,
 		Trace:          n.trace.Of,
 		Backup:         backup.Save,
@@ -100,6 +101,14 @@ func (n *Node) readsStream(stream string, item int64) (over func(), err error) {
 	reader := "client " + rand.Text()
 	l.Agents.Wanted(reader, nil, &wire.Wanted{Stream: stream, Item: item})
 	return func() { l.Agents.Wanted(reader, nil, &wire.Wanted{Stream: stream, Item: -1}) }, nil
+}
+
+// looks gives the leader, if that is this node.
+func (n *Node) looks() (api.Looks, error) {
+	if l := n.coord.Leader(); l != nil {
+		return l, nil
+	}
+	return nil, n.lag()
 }
 
 // attachWorker serves the connection of an agent-only process until it ends.

@@ -26,6 +26,7 @@ type Job struct {
 	// Items is how many calls of the target the execution makes, one after the other. Its arguments are then a list with those of each call, and what the SDK adds; 0 = an ordinary call.
 	Items int
 	Run   string // executions with Items of different runs never share a process
+	Look  bool   // it runs the function of the target's trigger, instead of the target
 	Memo  bool   // equal calls that it makes share one result, if they do not say otherwise
 	// Streams is how its streams are written if the code does not say it, as the call had it: {"buffer": n or null, "timeout_ms"?: ms}.
 	Streams json.RawMessage
@@ -50,6 +51,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		Offset      int     `json:"zone_offset,omitempty"` // seconds, for machines without a time zone database
 		Items       int     `json:"items,omitempty"`
 		Memo        bool    `json:"memo,omitempty"`
+		Look        bool    `json:"look,omitempty"`
 		Reuse       bool    `json:"reuse,omitempty"`
 		Processors  float64 `json:"processors,omitempty"` // that it needs
 
@@ -87,7 +89,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		p.ValuesDir, p.TempDir, p.Outside = e.valuesDir, e.temp.path, job.Outside
 		p.Linger, p.Timeout, p.ScheduledAt, p.Zone = e.pool.cfg.Linger.Milliseconds(), job.Timeout.Milliseconds(), job.ScheduledAt, job.Zone
 		p.Secrets, p.Environment, p.Items, p.Memo = job.Secrets, job.Environment, job.Items, job.Memo
-		p.Processors = x.processors
+		p.Processors, p.Look = x.processors, job.Look
 		p.Reuse, p.Offset = x.kind.calls > 0, offsetOf(job.Zone, job.ScheduledAt)
 	}
 	line, err := json.Marshal(struct {

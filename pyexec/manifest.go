@@ -54,6 +54,7 @@ type Target struct {
 	Instruction string              `json:"instruction,omitempty"`
 	Schedule    json.RawMessage     `json:"schedule,omitempty"` // as node/api reads it
 	Watch       json.RawMessage     `json:"watch,omitempty"`    // the same
+	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // the same
 }
 
 // SharedLimit is how many calls that need a name may run at once, or start in a time. {x} in it stands for the value of the parameter x.

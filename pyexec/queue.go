@@ -36,6 +36,9 @@ func (p *Pool) Run(job Job, host Caller) error {
 		x.warning = fmt.Sprintf("each step imports the module %s itself, because %s", fs.name, fs.unfit)
 	}
 	target := from.code.find(job.Module, job.Target)
+	if job.Look { // the options of the workflow are not its own
+		target = &Target{Reuse: looksPerProcess}
+	}
 	if x.limits = p.cfg.Limits; target.Limits != nil {
 		x.limits = x.limits.And(*target.Limits)
 	}

@@ -49,8 +49,8 @@ type leftovers struct {
 	Started bool `json:"started"` // it has had processes, and these may have left some
 }
 
-// batchesPerProcess is how many batches of map may share a process.
-const batchesPerProcess = 10_000
+// batchesPerProcess is how many batches of map may share a process, and looksPerProcess how many looks of triggers.
+const batchesPerProcess, looksPerProcess = 10_000, 100_000
 
 // kindOf decides whether an execution may share its process with others. Batches of map in one run do if they would have to import their module
 // themselves. Limits of processor time hold for the life of a process, so targets with one have a process for each call.
@@ -66,6 +66,9 @@ func (p *Pool) kindOf(x *execution, t *Target) kind {
 	r := kind{calls: calls, batches: batches, codebase: x.codebase, snapshot: x.snapshot, module: x.job.Module, target: x.job.Target, needs: needs}
 	if batches {
 		r.run = x.job.Run
+	}
+	if x.job.Look { // all triggers of a module share processes
+		r.target = ""
 	}
 	if len(x.job.Secrets)+len(x.job.Environment) > 0 {
 		r.variables = fmt.Sprintf("%q %q", x.job.Secrets, x.job.Environment) // in the order of their names

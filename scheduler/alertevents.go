@@ -161,7 +161,8 @@ func (w *watcher) look(conditions bool) {
 		kind string
 		find func(since int64, found map[string]AlertEvent)
 	}{
-		{AlertMissed, w.pausedSchedules}, {AlertMissed, w.strandedSchedules}, {AlertQuestion, w.questions}, {AlertNode, w.silentNodes}, {AlertNode, w.faults}, {AlertDisk, w.fullDisks},
+		{AlertMissed, w.pausedSchedules}, {AlertMissed, w.strandedSchedules}, {AlertMissed, w.troubledTriggers},
+		{AlertQuestion, w.questions}, {AlertNode, w.silentNodes}, {AlertNode, w.faults}, {AlertDisk, w.fullDisks},
 	} {
 		if w.wants(find.kind) {
 			find.find(w.now-cmp.Or(w.After, AlertKinds[find.kind]), now)

@@ -172,6 +172,10 @@ func concerns(v *state.View, r Request) (need string, where []place) {
 		return RoleSubmit, of(q.Workspace)
 	case *RunSchedule:
 		return RoleSubmit, of(q.Workspace)
+	case *PauseTrigger:
+		return RoleSubmit, of(q.Workspace)
+	case *ForgetTrigger:
+		return RoleSubmit, of(q.Workspace)
 	case *RegisterManifests:
 		return RoleSubmit, of(q.Workspace)
 	case *ArchiveModule:

@@ -34,6 +34,8 @@ type WorkflowDefinition struct {
 	Options    state.Options
 	// Schedule that the code declares, without what it starts; nil for none.
 	Schedule *state.Plan `codec:",omitempty"`
+	// Trigger that the code declares; nil for none.
+	Trigger *state.Source `codec:",omitempty"`
 	// Watch is what the code says about trouble; nil for nothing.
 	Watch *state.Watched `codec:",omitempty"`
 }
@@ -66,7 +68,7 @@ func (r *RegisterManifests) decide(d *decision) (Answer, error) {
 	return Answer{WorkspaceID: workspace}, nil
 }
 
-// registerAll registers modules for a node, or for a person (node ""), with the schedules and alerts of the newest versions. New schedules may
+// registerAll registers modules for a node, or for a person (node ""), with the schedules, triggers and alerts of the newest versions. New schedules and triggers may
 // begin paused.
 func (d *decision) registerAll(workspace string, modules []ModuleManifest, node string, paused bool) error {
 	for _, m := range modules {
@@ -76,6 +78,9 @@ func (d *decision) registerAll(workspace string, modules []ModuleManifest, node 
 		}
 		d.declareAlerts(workspace, m)
 		if err := d.declare(workspace, m, paused); err != nil {
+			return err
+		}
+		if err := d.declareTriggers(workspace, m, paused); err != nil {
 			return err
 		}
 	}

@@ -90,6 +90,10 @@ var kinds = []struct {
 	{65, "merge_chunks", func() Request { return &MergeChunks{} }},             // chunks.go
 	{66, "label_run", func() Request { return &LabelRun{} }},                   // labels.go
 	{67, "drain_node", func() Request { return &DrainNode{} }},                 // drains.go
+	{68, "pause_trigger", func() Request { return &PauseTrigger{} }},           // triggers.go
+	{69, "forget_trigger", func() Request { return &ForgetTrigger{} }},         // triggers.go
+	{70, "note_trouble", func() Request { return &NoteTrouble{} }},             // triggers.go
+	{71, "note_found", func() Request { return &NoteFound{} }},                 // arrivals.go
 	{76, "set_calendar", func() Request { return &SetCalendar{} }},             // calendars.go
 	{77, "delete_calendar", func() Request { return &DeleteCalendar{} }},       // calendars.go
 	{80, "add_webhook", func() Request { return &AddWebhook{} }},               // webhooks.go

@@ -129,6 +129,8 @@ func (d *decision) end(e *state.Execution, result *state.Result, next *state.Exe
 	}
 	if next != nil {
 		d.queue(next, delay)
+	} else {
+		d.followRuns(&done)
 	}
 	d.wake(e.ID())
 }

@@ -32,7 +32,7 @@ type Input struct {
 	Soft Soft
 	// Requests in the order in which they arrived.
 	Requests []Request
-	// NoRuns says that schedules start nothing for now.
+	// NoRuns says that schedules and triggers start nothing for now.
 	NoRuns bool
 	// Log is told of bugs: a decision that panicked. May be nil.
 	Log func(msg string, args ...any)
@@ -129,6 +129,7 @@ func Step(scratch *state.Scratch, in Input) Output {
 	b.sweep()
 	b.release()
 	b.takeOver()
+	b.arrivals()
 	b.place()
 	return b.out
 }

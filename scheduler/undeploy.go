@@ -86,22 +86,25 @@ func (d *decision) makeRoom(workspace string) error {
 	return d.undeploy(oldest)
 }
 
-// scheduled are the modules with a workflow that a schedule starts.
+// scheduled are the modules with a workflow that a schedule or a trigger starts.
 func (d *decision) scheduled(workspace string) map[string]bool {
 	modules := map[string]bool{}
 	for s := range d.Schedules(workspace) {
 		modules[s.Plan.Module] = modules[s.Plan.Module] || !s.Removed
 	}
+	for t := range d.Triggers(workspace) {
+		modules[t.Module] = modules[t.Module] || !t.Removed
+	}
 	return modules
 }
 
-// withoutSchedules copies modules without the schedules that their code declares.
+// withoutSchedules copies modules without the schedules and triggers that their code declares.
 func withoutSchedules(modules []ModuleManifest) []ModuleManifest {
 	modules = slices.Clone(modules)
 	for i := range modules {
 		modules[i].Workflows = slices.Clone(modules[i].Workflows)
 		for j := range modules[i].Workflows {
-			modules[i].Workflows[j].Schedule = nil
+			modules[i].Workflows[j].Schedule, modules[i].Workflows[j].Trigger = nil, nil
 		}
 	}
 	return modules

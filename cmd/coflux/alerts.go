@@ -20,7 +20,7 @@ led before. Events that come together are sent together.
       --to 'smtp://user:password@mail.example.com/?from=coflux@example.com&to=ops@example.com'
   coflux alerts create machines --everywhere --on node,disk --to workflow:shop.ops/page
 
-Events: failed (a run, after its retries), recovered (a schedule or workflow succeeds again), missed (a schedule could start no run, or its run waits for
+Events: failed (a run, after its retries), recovered (a schedule or workflow succeeds again), missed (a schedule or trigger could start no run, or its run waits for
 something that no node has), not-started and not-finished (a run, within --after, or within late_after and deadline in the code of its workflow),
 question (nobody has answered for an hour), node (nobody has heard of it for a minute), disk (it is full), alive (the mesh works, every five minutes or --after: for a service that notices the silence).
 

@@ -45,6 +45,7 @@ func groups() []group {
 		{"See", "runs, workflows, queue, logs, why, costs, open", seeCommands()},
 		{"Control", "runs cancel, runs rerun, inputs respond, workspaces pause", controlCommands()},
 		{"Schedules", "schedules, schedules create, schedules pause", scheduleCommands()},
+		{"Triggers", "triggers, triggers test, triggers pause", triggerCommands()},
 		{"Machines", "nodes, worker, join-token, backup save", machineCommands()},
 		{"Access", "login, tokens, secrets, audit", accessCommands()},
 		{"This program", "", programCommands()},

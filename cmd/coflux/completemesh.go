@@ -21,6 +21,7 @@ var inMesh = map[string]meshReader{
 	"RUN": readRuns, "INPUT": readInputs, "MODULE/TARGET": readWorkflows, "MODULE/NAME": readWorkflows, "MODULE": readModules, "TARGET": readTargets,
 	"WORKFLOW": readWorkflows, "NODE": readNodes, "WORKSPACE": readWorkspaces, "NAME[:PORT]": readAddresses, "NAME=VALUE": readParameters,
 	"schedules NAME": readSchedules, "alerts NAME": readAlerts, "secrets NAME": readSecrets, "TOKEN-ID": readTokens, "DEPLOYMENT": readDeployments,
+	"TRIGGER":       readTriggers,
 	"webhooks NAME": readWebhooks,
 	"CALENDAR":      readCalendars,
 }

@@ -178,6 +178,11 @@ func (o *devOptions) suggest(ctx context.Context, a *app, talk io.Writer, mesh *
 	if len(mesh.Nodes) > 2 {
 		fmt.Fprintf(talk, "  kill -9 %d        # ends %s; durable runs and the mesh go on\n", mesh.Nodes[2].PID(), mesh.Nodes[2].Name)
 	}
+	if workspace, err := mesh.WorkspaceID(ctx); err == nil {
+		if text := pausedTriggers(ctx, mesh.Nodes[0].Client, workspace, coflux); text != "" {
+			fmt.Fprintf(talk, "\n%s\n", text)
+		}
+	}
 	fmt.Fprintf(talk, "\nOpen http://%s/ to see the runs. The nodes log to %s\nCtrl-C stops them.\n", mesh.Nodes[0].HTTP, filepath.Join(mesh.Dir, "*.log"))
 }
 

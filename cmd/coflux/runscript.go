@@ -21,7 +21,7 @@ import (
 const runHelp = `
 The file becomes a deployment that has its name, as by 'coflux deploy'. Then the command does what 'coflux submit' does with its workflow, and takes
 the same arguments and flags. If the file has several workflows, name one after it: 'coflux run shop.py report 2026-12'.
-Files beside it are not sent. Schedules in the file do not start: use 'coflux deploy' for them.
+Files beside it are not sent. Schedules and triggers in the file do not start: use 'coflux deploy' for them.
 
 The packages that it needs stand in a comment at its top, as in other tools for single files:
 

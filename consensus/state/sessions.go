@@ -31,6 +31,8 @@ type DeclaredTarget struct {
 	Requires Tags `codec:"rq,omitempty"`
 	// Files is a digest of those that the node itself has of the module and of what it imports: equal = the same code.
 	Files string `codec:"f,omitempty"`
+	// Trigger is the digest of the source that the code gives a workflow, "" for none.
+	Trigger string `codec:"tr,omitempty"`
 }
 
 // Class of the target in a workspace, without tags.

@@ -47,6 +47,8 @@ const (
 	TableStreams      Table = 37
 	TableChunks       Table = 38
 	TableDrains       Table = 39
+	TableTriggers     Table = 40
+	TableArrivals     Table = 41
 	TableCalendars    Table = 44
 	TableWebhooks     Table = 46
 )
@@ -184,6 +186,11 @@ var specs = []spec{
 		by("full", func(c *Chunk) (string, bool) { return c.key(), c.Part > 0 && c.Part%MergedChunks == 0 }),
 	}, 0},
 	{TableDrains, "drains", func() Row { return &Drain{} }, nil, 0},
+	{TableTriggers, "triggers", func() Row { return &Trigger{} }, []index{
+		by("busy", func(t *Trigger) (string, bool) { return t.key(), t.busy() }),
+		by("follows", func(t *Trigger) (string, bool) { return t.key(), t.Active() && t.Source.Kind == SourceFinished }),
+	}, 0},
+	{TableArrivals, "arrivals", func() Row { return &Arrival{} }, nil, 0},
 	{TableCalendars, "calendars", func() Row { return &Calendar{} }, nil, 0},
 	{TableWebhooks, "webhooks", func() Row { return &Webhook{} }, []index{
 		by("address", func(h *Webhook) (string, bool) { return h.ID, true }),

@@ -78,7 +78,8 @@ type Agent struct {
 	stop       context.CancelFunc
 	wg         sync.WaitGroup
 	vault      atomic.Pointer[vault.Vault] // of values that have a secret; set by the first welcome
-	mu         sync.Mutex                  // guards the rest
+	watched    watched
+	mu         sync.Mutex // guards the rest
 	session    string
 	fresh      bool // the session was never welcomed
 	workspace  string
@@ -391,6 +392,8 @@ func (a *Agent) frame(f *wire.Frame) {
 		a.assigned(f.Assign)
 	case f.Abort != nil:
 		a.abort(f.Abort.Execution)
+	case f.Look != nil:
+		a.look(f.Look)
 	case f.Answer != nil:
 		a.answered(f.Answer)
 	case f.Outcome != nil:

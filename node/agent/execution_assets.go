@@ -157,21 +157,15 @@ func writeCopy(from io.Reader, target string) error {
 func (e *execution) PersistAsset(req pyexec.AssetRequest, reply func(pyexec.AssetReply, error)) {
 	e.do(func() {
 		list, err := e.assetList(req)
-		r := &scheduler.PersistAsset{Execution: e.id, Count: len(list.Entries), Size: list.Size()}
+		var r *scheduler.PersistAsset
 		if err == nil {
-			r.BlobKey, err = e.a.Values.list(e.ctx, list)
+			r, err = e.a.Values.persisted(e.ctx, list)
 		}
 		if err != nil {
 			reply(pyexec.AssetReply{}, err)
 			return
 		}
-		if list.Name != nil {
-			r.Name = *list.Name
-		}
-		if path, entry, ok := list.Only(); ok {
-			metadata, _ := json.Marshal(entry.Metadata) // was decoded from JSON, or made here
-			r.Entry = &state.AssetEntry{Path: path, BlobKey: entry.BlobKey, Size: entry.Size, Metadata: metadata}
-		}
+		r.Execution = e.id
 		e.ask(r, func(p scheduler.Reply) {
 			if p.Err != nil {
 				reply(pyexec.AssetReply{}, errors.New(p.Err.Message))
@@ -248,14 +242,22 @@ func (e *execution) GetAsset(id string, reply func(pyexec.AssetEntries, error)) 
 	})
 }
 
-// list stores the list of an asset.
-func (v Values) list(ctx context.Context, l asset.List) (string, error) {
-	text, err := asset.Encode(l)
+// persisted stores the list of an asset, and gives what its row is to say.
+func (v Values) persisted(ctx context.Context, list asset.List) (*scheduler.PersistAsset, error) {
+	text, err := asset.Encode(list)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	key, _, err := v.Blobs.Put(ctx, bytes.NewReader(text))
-	return key, err
+	r := &scheduler.PersistAsset{Count: len(list.Entries), Size: list.Size()}
+	if list.Name != nil {
+		r.Name = *list.Name
+	}
+	if path, entry, ok := list.Only(); ok {
+		metadata, _ := json.Marshal(entry.Metadata) // was decoded from JSON, or made here
+		r.Entry = &state.AssetEntry{Path: path, BlobKey: entry.BlobKey, Size: entry.Size, Metadata: metadata}
+	}
+	r.BlobKey, _, err = v.Blobs.Put(ctx, bytes.NewReader(text))
+	return r, err
 }
 
 // entries reads the list of an asset.

@@ -38,6 +38,9 @@ func Registration(name string, d client.Definition) (w scheduler.WorkflowDefinit
 	if w.Schedule, err = parseSchedule(d.Schedule); err != nil {
 		return w, err
 	}
+	if w.Trigger, err = ParseSource(d.Trigger); err != nil {
+		return w, err
+	}
 	w.Watch, err = parseWatch(d.Watch)
 	return w, err
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/archive"
 	"github.com/coflux-mesh/coflux/node/blob"
 	"github.com/coflux-mesh/coflux/node/vault"
+	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
 	"go.uber.org/goleak"
@@ -64,6 +65,7 @@ func newMemory(t testing.TB) *memory {
 func (m *memory) serve(c Config) *Server {
 	c.State, c.Archive, c.Nodes, c.Modules, c.Logs, c.Metrics, c.Blobs, c.Secrets = m, m.archive, m.nodes, m.modules, m.logs, m.metrics, m.blobs, m.secrets
 	c.Project, c.StoreValue, c.ReadsStream = "default", m.storeValue, m.readsStream
+	c.Looks = func() (Looks, error) { return emptyLooks{}, nil }
 	c.ReplaceSecret = func(context.Context) (string, error) { return "cflx_new", nil }
 	c.Trace = func(id string) []client.TraceEvent {
 		return []client.TraceEvent{{ExecutionID: id, Stage: "submit_received", Node: "alpha", At: 1}}
@@ -205,4 +207,13 @@ func ask(s *Server, method, path, body string, header ...string) *httptest.Respo
 	s.Handler().ServeHTTP(w, r)
 	checkDescribed(s.State.(*memory).t, r, body, w)
 	return w
+}
+
+// emptyLooks is a leader whose looks find nothing.
+type emptyLooks struct{}
+
+func (emptyLooks) Watches(string) map[string]wire.Watch { return nil }
+func (emptyLooks) LookSoon(string, string)              {}
+func (emptyLooks) TryLook(context.Context, *state.Trigger) (wire.Watch, error) {
+	return wire.Watch{At: 1}, nil
 }

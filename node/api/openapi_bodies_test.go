@@ -64,6 +64,11 @@ type (
 		BackoffMin int64 `json:"backoffMin,omitempty"` // the shortest pause, ms
 		BackoffMax int64 `json:"backoffMax,omitempty"` // the longest pause, ms
 	}
+	triggerBody struct {
+		WorkspaceID string `json:"workspaceId"`
+		Name        string `json:"name"` // that of its workflow, module/name
+		changing
+	}
 	scheduleBody struct {
 		WorkspaceID string `json:"workspaceId"`
 		Name        string `json:"name"`
@@ -384,6 +389,9 @@ type (
 	// readQuery has the parameter of all reads.
 	readQuery struct {
 		Consistency string `json:"consistency,omitempty"` // stale: answer from this node's own copy, also without a majority. The header Coflux-Stale-For says how old it may be, in ms
+	}
+	triggersQuery struct {
+		Name string `json:"name,omitempty"` // only this trigger
 	}
 	schedulesQuery struct {
 		Name string `json:"name,omitempty"` // only this schedule, with the status of all its runs

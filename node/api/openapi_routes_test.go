@@ -76,6 +76,14 @@ var chapters = []chapter{
 		{route: "POST /api/remove_deployment", takes: removeDeploymentBody{},
 			more: "Its workflows are not registered any more. This is refused while unfinished executions need it."},
 	}},
+	{"Triggers", []exchange{
+		{route: "GET /topics/workspaces/{workspace}/triggers", query: triggersQuery{}, gives: map[string]client.Trigger{}, more: "Only the leader knows the latest looks: a stale answer may be without them."},
+		{route: "POST /api/pause_trigger", takes: triggerBody{}},
+		{route: "POST /api/resume_trigger", takes: triggerBody{}},
+		{route: "POST /api/forget_trigger", takes: triggerBody{}, more: "What it has found and not started yet is dropped."},
+		{route: "POST /api/look_trigger", takes: triggerBody{}, more: "The answer does not wait for the look."},
+		{route: "POST /api/test_trigger", takes: triggerBody{}, gives: client.Look{}, more: "The answer takes as long as the look."},
+	}},
 	{"Schedules", []exchange{
 		{route: "GET /topics/workspaces/{workspace}/schedules", query: schedulesQuery{}, gives: map[string]scheduleDoc{}},
 		{route: "POST /api/create_schedule", takes: createScheduleBody{}, more: "The workflow must be registered. Either cron or every says when, or each makes it a backfill."},

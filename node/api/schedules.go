@@ -241,8 +241,8 @@ func (s *Server) scheduledArguments(ctx context.Context, q *scheduler.PutSchedul
 	return out, nil
 }
 
-// onSchedule reads the body of a request that names a schedule and nothing else.
-func (s *Server) onSchedule(w http.ResponseWriter, r *http.Request, request func(id, workspace, name string) (scheduler.Request, *string)) error {
+// onNamed reads the body of a request that names a schedule or a trigger, and nothing else.
+func (s *Server) onNamed(w http.ResponseWriter, r *http.Request, request func(id, workspace, name string) (scheduler.Request, *string)) error {
 	b, err := readBody(w, r)
 	if err != nil {
 		return err
@@ -253,21 +253,21 @@ func (s *Server) onSchedule(w http.ResponseWriter, r *http.Request, request func
 }
 
 func (s *Server) pauseSchedule(w http.ResponseWriter, r *http.Request) error {
-	return s.onSchedule(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
+	return s.onNamed(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
 		q := &scheduler.PauseSchedule{RequestID: id, Workspace: workspace, Name: name}
 		return q, &q.RequestID
 	})
 }
 
 func (s *Server) resumeSchedule(w http.ResponseWriter, r *http.Request) error {
-	return s.onSchedule(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
+	return s.onNamed(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
 		q := &scheduler.PauseSchedule{RequestID: id, Workspace: workspace, Name: name, Resume: true}
 		return q, &q.RequestID
 	})
 }
 
 func (s *Server) deleteSchedule(w http.ResponseWriter, r *http.Request) error {
-	return s.onSchedule(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
+	return s.onNamed(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
 		q := &scheduler.DeleteSchedule{RequestID: id, Workspace: workspace, Name: name}
 		return q, &q.RequestID
 	})

@@ -36,6 +36,8 @@ type Config struct {
 	// ReadsStream says that a client wants an item of a stream, until the returned function is called. Only the leader can tell the task, so the
 	// error of the other nodes makes the server pass the request on to it.
 	ReadsStream func(stream string, item int64) (over func(), err error)
+	// Looks gives what knows the looks of triggers. That is the leader, so the error of the other nodes is that of ReadsStream.
+	Looks func() (Looks, error)
 	// AttachWorker serves the connection of an agent-only process until it or ctx ends.
 	AttachWorker func(ctx context.Context, project string, conn *websocket.Conn)
 	// Trace gives the stages of an execution that this node remembers.

@@ -44,7 +44,7 @@ func (m *memory) furnish(workspace, word string) things {
 		m.mu.Unlock()
 	}
 	open(session, "n-"+workspace)
-	m.register(w, module, map[string]client.Definition{word + "_flow": {Instruction: ptr(word), Requires: tags}})
+	m.register(w, module, map[string]client.Definition{word + "_flow": {Instruction: ptr(word), Requires: tags, Trigger: json.RawMessage(`{"kind":"function","what":["` + word + `"],"every":1000}`)}})
 
 	root := m.submit(w, module, word+"_flow", text("argument"))
 	execution := root.ExecutionID
@@ -197,6 +197,9 @@ func (a *asker) fields(all []field) map[string]any {
 
 // of gives a value that fits a schema, with no more than it requires.
 func (a *asker) of(name string, schema object) any {
+	if name == "name" && strings.HasSuffix(a.route.path, "_trigger") { // it has that of its workflow
+		name = "workflow"
+	}
 	if value := a.value(name); value != nil {
 		return value
 	}

@@ -390,7 +390,10 @@ func (a *agents) goesOnLocked(k *agentConn, w waiter) {
 func (a *agents) Conn(session string) wire.Conn {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.conns[session].conn
+	if k := a.conns[session]; k != nil {
+		return k.conn
+	}
+	return nil
 }
 
 // Quiet tells whether so many agents are connected and use nothing.

@@ -16,7 +16,7 @@ func every(d time.Duration) func() time.Duration { return func() time.Duration {
 
 // duties gives the duties of this leader. Some tests have no disks and no receivers of alerts.
 func (l *leader) duties() []duty {
-	all := []duty{{l.nextLeaseCheck, l.checkLeases}, {every(clockEvery), l.checkClocks}}
+	all := []duty{{l.nextLeaseCheck, l.checkLeases}, {every(clockEvery), l.checkClocks}, {l.looks.nextTick, l.looks.tick}}
 	if l.Disks != nil {
 		all = append(all, duty{every(DiskEvery), new(diskWatch{leader: l}).check})
 	}

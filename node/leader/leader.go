@@ -36,6 +36,7 @@ type leader struct {
 	ctx    context.Context
 	term   uint64
 	Agents *agents
+	looks  *looks
 	random *rand.Rand
 
 	wake chan struct{} // capacity 1
@@ -81,7 +82,7 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 		Config: c, ctx: ctx, term: term, wake: make(chan struct{}, 1), random: rand.New(rand.NewChaCha8(seed)),
 		Time: newLogClock(c.Store.View().Time(), voters.Reached, c.Clock), lazyAt: -1,
 	}
-	l.Agents = newAgents(l)
+	l.Agents, l.looks = newAgents(l), newLooks(l)
 	if c.Archive != nil {
 		l.Archiver = archive.NewArchiver(ctx, archive.Config{Reader: c.Archive, State: c.Store, Do: l.decide, LogTime: l.LogTime, Clock: c.Clock, Logger: c.Log})
 	}
@@ -257,6 +258,11 @@ func (l *leader) nextWork() (now bool, in time.Duration) {
 			return true, 0
 		}
 		for range view.Holds() {
+			return true, 0
+		}
+	}
+	for range view.BusyTriggers() {
+		if !view.Paused() && !l.full.Load() {
 			return true, 0
 		}
 	}

@@ -134,6 +134,8 @@ func (l *leader) frame(ctx context.Context, session string, s wire.Conn, f *wire
 		l.Agents.Wanted(session, s, f.Wanted)
 	case f.Terminated != nil:
 		l.Agents.terminated(session, f.Terminated.Executions)
+	case f.Looked != nil:
+		l.looks.answered(session, f.Looked)
 	case f.Renew != nil:
 		heard := l.Awake()
 		go func() {

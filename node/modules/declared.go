@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
@@ -27,8 +28,12 @@ func Declared(d pyexec.Discovery) (targets []state.DeclaredTarget) {
 }
 
 func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
+	trigger := ""
+	if source, _ := api.ParseSource(t.Trigger); source != nil { // registrable tells of errors
+		trigger = source.Digest()
+	}
 	return state.DeclaredTarget{Module: t.Module, Name: t.Name, Type: state.TargetType(t.Type),
-		Secrets: strings.Join(t.Secrets, " "), Limits: limitsOf(t), Needs: needsOf(t), Requires: t.Requires, Files: files}
+		Secrets: strings.Join(t.Secrets, " "), Limits: limitsOf(t), Needs: needsOf(t), Requires: t.Requires, Files: files, Trigger: trigger}
 }
 
 // needsOf are the resources that executions of a target need.

@@ -15,6 +15,7 @@ var sentences = map[string][2]string{
 	scheduler.AlertFailed:      {"a run of %s failed", "%d runs failed"},
 	scheduler.AlertRecovered:   {"%s succeeded again", "%d jobs succeeded again"},
 	scheduler.AlertMissed:      {"a run of %s was missed", "%d runs were missed"},
+	scheduler.AlertTrigger:     {"the trigger of %s starts nothing", "%d triggers start nothing"},
 	scheduler.AlertNotStarted:  {"a run of %s has not started", "%d runs have not started"},
 	scheduler.AlertNotFinished: {"a run of %s has not finished", "%d runs have not finished"},
 	scheduler.AlertQuestion:    {"%s waits for an answer", "%d questions wait for an answer"},

@@ -19,8 +19,11 @@ const cloudTime = 5 * time.Second
 
 // Open makes a client of a bucket, without a request. prefix is "" or ends with a slash. The client keeps connections and keys for the next request, so
 // open a bucket once.
-func Open(bucket, prefix string) (*Bucket, error) {
-	text := first(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
+func Open(bucket, prefix string) (*Bucket, error) { return OpenWith(bucket, prefix, nil) }
+
+// OpenWith is Open with variables that go before those of the environment.
+func OpenWith(bucket, prefix string, given map[string]string) (*Bucket, error) {
+	text := first(given["AWS_ENDPOINT_URL_S3"], given["AWS_ENDPOINT_URL"], os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
 	endpoint, err := url.Parse(text)
 	if err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {
 		return nil, errors.New("AWS_ENDPOINT_URL is no address: write it like https://s3.example.com")
@@ -29,19 +32,22 @@ func Open(bucket, prefix string) (*Bucket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot reach S3 at %s: %w", endpoint.Host, err)
 	}
-	return open(endpoint, transport, &credentials.IAM{Client: &http.Client{Timeout: cloudTime}}, bucket, prefix)
+	return open(endpoint, transport, &credentials.IAM{Client: &http.Client{Timeout: cloudTime}}, bucket, prefix, given)
 }
 
 // open is Open for a server that is reached through a transport, and a cloud that may know the keys of this machine.
-func open(endpoint *url.URL, through http.RoundTripper, cloud credentials.Provider, bucket, prefix string) (*Bucket, error) {
+func open(endpoint *url.URL, through http.RoundTripper, cloud credentials.Provider, bucket, prefix string, given map[string]string) (*Bucket, error) {
 	found := credentials.New(&keys{Chain: credentials.Chain{Providers: []credentials.Provider{
 		&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}, cloud}}})
+	if id := given["AWS_ACCESS_KEY_ID"]; id != "" {
+		found = credentials.NewStaticV4(id, given["AWS_SECRET_ACCESS_KEY"], given["AWS_SESSION_TOKEN"])
+	}
 	// Some providers show an address that ends with the bucket. The name of the bucket follows anyway.
 	if path := strings.TrimRight(endpoint.EscapedPath(), "/"); path != "" && path != "/"+bucket {
 		through = below{through, path, found}
 	}
 	client, err := minio.New(endpoint.Host, &minio.Options{Creds: found, Secure: endpoint.Scheme == "https", Transport: through,
-		Region: first(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))})
+		Region: first(given["AWS_REGION"], given["AWS_DEFAULT_REGION"], os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))})
 	if err != nil {
 		return nil, fmt.Errorf("cannot reach S3 at %s: %w", endpoint.Host, err)
 	}

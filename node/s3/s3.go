@@ -113,7 +113,7 @@ func (b *Bucket) Keys(ctx context.Context) iter.Seq2[Object, error] {
 				yield(Object{}, b.failed("list", "", o.Err))
 				return
 			}
-			if !yield(Object{strings.TrimPrefix(o.Key, b.prefix), o.LastModified}, nil) {
+			if !yield(Object{strings.TrimPrefix(o.Key, b.prefix), o.LastModified, o.Size}, nil) {
 				return
 			}
 		}
@@ -124,6 +124,7 @@ func (b *Bucket) Keys(ctx context.Context) iter.Seq2[Object, error] {
 type Object struct {
 	Key     string
 	Written time.Time // by the server's clock
+	Size    int64
 }
 
 // Remove removes an object, if there is one.

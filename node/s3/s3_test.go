@@ -55,7 +55,7 @@ func connect(t *testing.T, srv *httptest.Server, address, bucket string, cloud c
 		return (&net.Dialer{}).DialContext(ctx, "tcp", srv.Listener.Addr().String())
 	}}
 	t.Cleanup(through.CloseIdleConnections)
-	b, err := open(endpoint, through, cloud, bucket, "")
+	b, err := open(endpoint, through, cloud, bucket, "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}

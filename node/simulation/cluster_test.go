@@ -40,6 +40,7 @@ type simCluster struct {
 	effects  *effects
 	answers  chan string // what bodies were told, for a test that asks
 	programs map[string]program
+	sources  map[string]*state.Source // of the triggers, by program
 	slots    int
 	size     int   // nodes
 	short    int64 // the short lease in milliseconds, 0 = the default
@@ -187,7 +188,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	}
 	n.agent = agent.New(agent.Config{
 		Results: kept, Before: func(ctx context.Context) { kept.Deliver(ctx, nil, n.report) },
-		Open:   scheduler.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots},
+		Open:   scheduler.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Introduced.Supports()},
 		Runner: n.runner, Lines: nil, Log: log.Named("agent"), Clock: c.clock, Dial: n.dial,
 		Streams: streams.Source{Store: n.store, Fresh: n.fresh},
 	})
@@ -235,6 +236,9 @@ func (c *simCluster) targets(node string) (out []state.DeclaredTarget) {
 		}
 		out = append(out, state.DeclaredTarget{Module: "m", Name: name, Type: state.TypeTask},
 			state.DeclaredTarget{Module: "m", Name: name, Type: state.TypeWorkflow})
+		if source := c.sources[name]; source != nil {
+			out[len(out)-1].Trigger = source.Digest()
+		}
 	}
 	return out
 }

@@ -21,6 +21,7 @@ type Frame struct {
 	Unblock    *Unblock    `codec:"u,omitempty"`  // it waits no more
 	Terminated *Terminated `codec:"t,omitempty"`  // processes are gone
 	Renew      *Renew      `codec:"rn,omitempty"` // the lease, once a second
+	Looked     *Looked     `codec:"ld,omitempty"` // answers Look
 	// Wanted comes from the agents of readers, and the leader sends it on to the agent of the writer.
 	Wanted *Wanted `codec:"sw,omitempty"`
 	// ReadStream is for the node to which a worker is attached, and never reaches the leader.
@@ -35,6 +36,7 @@ type Frame struct {
 	Renewed *Renew   `codec:"rd,omitempty"` // answers Renew
 	Fenced  *Fenced  `codec:"f,omitempty"`  // the session is lost
 	Refused *Refused `codec:"x,omitempty"`  // answers Hello: there is no place for the session now
+	Look    *Look    `codec:"lk,omitempty"` // look for a trigger; only for agents that declare it
 	// ValuesKeys are new ones, as in Welcome.
 	ValuesKeys []byte `codec:"vk,omitempty"`
 	// StreamPart answers ReadStream.
@@ -213,6 +215,10 @@ func (f *Frame) size() int {
 	case f.StreamPart != nil:
 		for _, v := range f.StreamPart.Items {
 			n += len(v.Data)
+		}
+	case f.Look != nil:
+		for _, m := range f.Look.Memory {
+			n += 128 + len(m.Value.Data)
 		}
 	case f.Hello != nil:
 		n += 64 * (len(f.Hello.Held) + len(f.Hello.Open.Targets))

@@ -57,7 +57,7 @@ func newSettings() *settings {
 	f.StringSliceVar(&c.Provides, "provides", c.Provides, "offer this tag, `NAME:VALUE` (NAME alone is NAME:true; repeatable, or with commas), to tasks and workflows that require it")
 	f.StringSliceVar(&c.Accepts, "accepts", c.Accepts, "offer this tag, `NAME:VALUE`, and run only what requires it; several values of a name are alternatives")
 	f.StringSliceVar(&c.Resources, "resource", c.Resources, "have so much of a resource for tasks that need it, `NAME=AMOUNT`: memory=64G, gpu=2, licence=1 (repeatable, or with commas); if not given: all memory, processors (cpu) and NVIDIA GPUs (gpu) of the machine")
-	f.BoolVar(&c.PauseSchedules, "pause-schedules", false, "let new schedules in the code start nothing until 'coflux schedules resume'; 'coflux dev' sets this")
+	f.BoolVar(&c.PauseSchedules, "pause-schedules", false, "let new schedules and triggers in the code start nothing until they are resumed; 'coflux dev' sets this")
 	f.BoolVar(&c.Register, "register", c.Register, "register the workflows when the node starts or reloads them, so that they can be submitted even while no node serves them. With --register=false, use 'coflux manifests register'")
 	f.BoolVar(&c.Reload, "reload", c.Reload, "watch the modules' files: new executions use the new code, broken code leaves the last good one serving")
 

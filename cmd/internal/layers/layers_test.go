@@ -50,7 +50,7 @@ var may = map[string][]string{
 	// Decides, and tells the agents.
 	"node/leader": {"node/wire", "node/trace", "node/contain", "node/archive", "node/vault", "node/clock", "scheduler", "consensus", "consensus/state"},
 	// Runs what the leader assigns.
-	"node/agent": {"node/brief", "node/wire", "node/trace", "node/contain", "node/asset", "node/blob", "node/clock", "node/journal", "node/mask", "node/recent", "node/schema", "node/vault", "node/api/client", "scheduler", "consensus/state", "pyexec", "pyexec/confine"},
+	"node/agent": {"node/newfiles", "node/s3", "node/brief", "node/wire", "node/trace", "node/contain", "node/asset", "node/blob", "node/clock", "node/journal", "node/mask", "node/recent", "node/schema", "node/vault", "node/api/client", "scheduler", "consensus/state", "pyexec", "pyexec/confine"},
 	// What agents and the leader say to each other.
 	"node/wire": {"consensus/state", "scheduler", "node/api/client"},
 	// How busy the machine is.
@@ -66,7 +66,7 @@ var may = map[string][]string{
 	// For tests.
 	"node/planted": nil,
 	// Answers HTTP requests; bundle, environment: what a client can mend.
-	"node/api": {"node/render", "node/webhook", "node/archive", "node/costs", "node/audit", "node/brief", "node/notify", "node/openid", "node/api/client", "scheduler", "scheduler/holidays", "consensus/state", "consensus/trust", "node/asset", "node/blob", "node/bundle", "node/environment", "node/journal", "node/schema", "node/similar", "node/visible"},
+	"node/api": {"node/newfiles", "node/wire", "node/render", "node/webhook", "node/archive", "node/costs", "node/audit", "node/brief", "node/notify", "node/openid", "node/api/client", "scheduler", "scheduler/holidays", "consensus/state", "consensus/trust", "node/asset", "node/blob", "node/bundle", "node/environment", "node/journal", "node/schema", "node/similar", "node/visible"},
 	// Speaks HTTP with a node, and defines the documents.
 	"node/api/client": {"consensus/trust"},
 	// The web page.
@@ -85,6 +85,8 @@ var may = map[string][]string{
 	"node/audit": nil,
 	// The format and the places of backups.
 	"node/backup": {"node/s3"},
+	// Which files of a folder or a bucket are new.
+	"node/newfiles": {"node/s3", "consensus/state"},
 	// Packed code of a deployment.
 	"node/bundle": nil,
 	// Python environments of deployments.

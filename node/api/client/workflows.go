@@ -34,6 +34,7 @@ type Definition struct {
 	Limits      *Limits             `json:"limits,omitempty"`
 	Schedule    json.RawMessage     `json:"schedule,omitempty"` // when it starts by itself: the fields of a schedule
 	Watch       json.RawMessage     `json:"watch,omitempty"`    // what alerts look at: lateAfter, deadline, onFailure
+	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // when else it starts by itself: the fields of a Source
 }
 
 // Cache says which earlier results may be taken. Params is true or a list of indexes.

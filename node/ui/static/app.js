@@ -12,6 +12,7 @@ import { Questions } from "./pages/questions.js";
 import { Run } from "./pages/run.js";
 import { Runs } from "./pages/runs.js";
 import { Schedules } from "./pages/schedules.js";
+import { Triggers } from "./pages/triggers.js";
 import { Workflows } from "./pages/workflows.js";
 import { Settings } from "./pages/settings.js";
 import { place } from "./router.js";
@@ -31,6 +32,7 @@ const pages = [
   { name: "run", under: "runs", page: Run },
   { name: "compare", under: "runs", page: Compare },
   { name: "days", under: "workflows", about: "The last 30 days", page: Days },
+  { name: "triggers", under: "schedules", about: "Triggers: new files, rows and requests", page: Triggers },
   { name: "settings", under: "nodes", about: "Alerts, secrets and limits", page: Settings },
   { name: "log", under: "runs", page: LogPage },
 ];

@@ -52,6 +52,9 @@ if TYPE_CHECKING:
     from coflux._streams import Stream as Stream
     from coflux._streams import StreamIterator as StreamIterator
     from coflux._streams import stream as stream
+    from coflux._triggers import finished as finished
+    from coflux._triggers import new_files as new_files
+    from coflux._triggers import trigger as trigger
 else:
     # What these import would cost every process many milliseconds, so they are imported when they are first used.
     _LATER = {
@@ -75,6 +78,9 @@ else:
         "Stream": "_streams",
         "StreamIterator": "_streams",
         "stream": "_streams",
+        "finished": "_triggers",
+        "new_files": "_triggers",
+        "trigger": "_triggers",
     }
 
     def __getattr__(name):
@@ -136,4 +142,7 @@ __all__ = [
     "label",
     "asset",
     "scheduled_time",
+    "new_files",
+    "finished",
+    "trigger",
 ]

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from coflux._generic import P, T
     from coflux._limits import Concurrency, Limits, Needs, Rates
     from coflux._options import Cache, Defer, Duration, Names, Retries, Streams, Tags
+    from coflux._triggers import Source
 
     class Decorator(Protocol):
         @overload
@@ -173,6 +174,7 @@ def workflow(
     overlap: str | None = None,
     catch_up: Duration | None = None,
     jitter: Duration | None = None,
+    on: Source | None = None,
     late_after: Duration | None = None,
     deadline: Duration | None = None,
     on_failure: str | None = None,
@@ -214,6 +216,8 @@ def workflow(
     overlap: what happens if the run before is not over: "skip" this one (the default), "queue" it, "cancel" the one before, or "allow" both.
     catch_up: how old the latest missed start may be to be made up for after an outage, one hour if not given; "all" makes up for each.
     jitter: the longest time by which a start may be late, so that schedules do not all start in one second.
+    on: what starts the workflow when something happens: `new_files(...)`, `finished(...)`, or a function with `@trigger`. The first
+        parameter gets what is new.
     late_after: how long after its planned time a run has to have started. If it has not, alerts for 'not-started' say so.
     deadline: how long after its planned time a run has to have finished. If it has not, alerts for 'not-finished' say so.
     on_failure: the workflow that is run when a run has failed for good: its name, or "module/name". Its argument is the notice that alerts send,
@@ -228,7 +232,12 @@ def workflow(
     )  # fmt: skip
     plan = _schedules.parse(schedule, every, timezone, overlap, catch_up, jitter, calendar=calendar, free_day=free_day)
     watched = (late_after, deadline, on_failure)
-    return _decorator("workflow", name, None, options, limits, linger, secrets, plan, (concurrency, rate), watched, needs, reuse_process)
+    decorator = _decorator("workflow", name, None, options, limits, linger, secrets, plan, (concurrency, rate), watched, needs, reuse_process)
+    if on is None:
+        return decorator
+    from coflux import _triggers
+
+    return _triggers.started_by(on, decorator)
 
 
 def stub(

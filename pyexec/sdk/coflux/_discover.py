@@ -160,6 +160,8 @@ def describe_target(target: _target.Target[..., Any]) -> dict[str, Any]:
         described["secrets"] = target.secrets
     if target.schedule:
         described["schedule"] = target.schedule
+    if target.on is not None:
+        described["trigger"] = target.on.wire(target)
     if target.watch:
         described["watch"] = target.watch
     text = inspect.getdoc(target.fn)

@@ -78,6 +78,7 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
             if params.get("snapshot") and not _snapshot.serves(params["snapshot"]):
                 _snapshot.install(params["snapshot"])
         target = find(params["module"], params["target"])
+        looks = params.get("look")  # for the trigger of the target, whose own options do not count
         if target.options.streams is not None:
             context.streams = target.options.streams.wire()
         context.streams = params.get("streams") or context.streams  # as the call has it
@@ -91,14 +92,14 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
         if process is None:
             if params.get("temp_dir"):
                 _keep_temporary(params["temp_dir"])
-            if target.limits:
+            if target.limits and not looks:
                 _limits.apply(target.limits)
             if params.get("secrets"):  # after the import, which sees none
                 os.environ.update(params["secrets"])
             if params.get("reuse"):
                 from coflux import _again
 
-                _process = process = _again.Process(home, params.get("temp_dir"), bool(target.reuse))
+                _process = process = _again.Process(home, params.get("temp_dir"), bool(target.reuse) and not looks)
         given = params.get("arguments") or []
         assets = any(reference and reference[0] == "asset" for value in given for reference in (value or {}).get("references") or ())
         if assets or "coflux._files" in sys.modules:
@@ -117,7 +118,11 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
         try:
             run: Any = _target.run
             call: tuple[Any, ...]
-            if params.get("items"):
+            if looks:
+                from coflux import _looks
+
+                run, call = _looks.run, (context, target)
+            elif params.get("items"):
                 from coflux import _batch
 
                 run, call = _batch.run, (context, target, *arguments)

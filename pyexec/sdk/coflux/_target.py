@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
     from coflux._options import Cache, Defer, Duration, Names, Retries, Streams, Tags
+    from coflux._triggers import Source
 
 # The targets that importing a module makes, by module and name: executions of other processes find them again by that.
 _importable: dict[tuple[str, str], Target[..., Any]] = {}
@@ -46,6 +47,7 @@ class Target(Generic[P, T, C]):
     needs: dict[str, int | float]  # the resources of a node that each of its executions has for itself
     secrets: tuple[str, ...]  # names of the environment variables that its executions get
     schedule: dict[str, object] | None  # when it starts by itself
+    on: Source | None  # what else starts it
     watch: dict[str, object] | None  # what alerts look at
     reuse: int  # how many of its calls may follow each other in one process; 0: each has its own
     linger: float | None  # for how many seconds its threads may go on after the result; None: as the node says
@@ -73,6 +75,7 @@ class Target(Generic[P, T, C]):
         self.limits, self.shared, self.needs = {}, [], {}
         self.secrets = ()
         self.schedule = None
+        self.on = None
         self.watch = None
         self.linger = None
         self.reuse = 0

@@ -20,6 +20,7 @@ SECTIONS = {
     "Streams": ["stream", "Stream", "StreamIterator"],
     "Checkpoints": ["Checkpoint", "flush"],
     "Schedules": ["scheduled_time"],
+    "Triggers": ["new_files", "trigger", "finished"],
     "Errors": [
         "ExecutionError", "ExecutionTerminated", "ExecutionCancelled", "ExecutionTimeout", "ExecutionAbandoned", "ExecutionCrashed",
         "StreamSuperseded", "InputDismissed",

@@ -21,7 +21,7 @@ export function Schedules({ workspace }) {
   const next = (s) => s.next ?? (s.paused ? Infinity : Number.MAX_VALUE); // what starts next is on top, what is paused at the end
   const rows = Object.entries(value ?? {}).sort(([a, x], [b, y]) => (next(x) === next(y) ? a.localeCompare(b) : next(x) - next(y)));
   return html`<div class="page">
-    <div class="top"><h1>Schedules</h1><span class="buttons"><${PauseAll} workspace=${workspace} /> <${Add} flows=${flows} /></span></div>
+    <div class="top"><h1>Schedules</h1><span class="buttons"><a class="button" href=${href("triggers")}>Triggers</a> <${PauseAll} workspace=${workspace} /> <${Add} flows=${flows} /></span></div>
     ${problem && html`<p class="problem">${problem}</p>`}
     ${!halted && html`<${Ahead} workspace=${workspace} />`}
     ${value && rows.length === 0 && html`<p>Nothing is scheduled. This starts a workflow every night: <code>coflux schedules create NAME MODULE/WORKFLOW --cron "0 2 * * *"</code></p>`}

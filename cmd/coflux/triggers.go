@@ -1,0 +1,298 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const triggersHelp = `A trigger starts its workflow when something happens. The code declares it, and it has the name of its workflow:
+
+  @workflow(on=new_files("/drop/*.csv"))
+  @workflow(on=finished("etl.load"))
+  @workflow(on=new_orders)                a function with @trigger(every="1m")
+`
+
+const forgetHelp = `The trigger forgets which files or things it has seen, and drops those that wait for their runs. Its next look is like its first one, so all that is
+there gets a run again. Pause it first, and use 'coflux triggers test', to see how much that is.
+`
+
+// triggerCommands are about what starts workflows when something happens.
+func triggerCommands() []command {
+	change := func(verb, did string) func() options {
+		return func() options { return &triggerChange{verb: verb, did: did} }
+	}
+	return []command{
+		{name: "triggers list", short: "List the triggers: what each watches, and how its latest look went", long: triggersHelp, make: func() options { return &triggersListOptions{} }},
+		{name: "triggers inspect", args: "TRIGGER", short: "Show a trigger, what it waits for, and its latest runs", min: 1, max: 1, make: func() options { return &triggersInspectOptions{} }},
+		{name: "triggers test", args: "TRIGGER", short: "Show what a trigger would find now, and start nothing", min: 1, max: 1, make: func() options { return &triggersTestOptions{} }},
+		{name: "triggers look", args: "TRIGGER", short: "Have a trigger look now, and start runs for what it finds", min: 1, max: 1, make: change("look", "Asked for a look of")},
+		{name: "triggers pause", args: "TRIGGER", short: "Pause a trigger, so that it neither looks nor starts runs", min: 1, max: 1, make: change("pause", "Paused")},
+		{name: "triggers resume", args: "TRIGGER", short: "Start a trigger that is paused", min: 1, max: 1, make: change("resume", "Resumed")},
+		{name: "triggers start", args: "TRIGGER", short: "The same as 'triggers resume'", min: 1, max: 1, hidden: true, make: change("resume", "Resumed")},
+		{name: "triggers forget", args: "TRIGGER", short: "Empty the memory of a trigger, so that everything is new to it", long: forgetHelp, min: 1, max: 1,
+			make: change("forget", "Emptied the memory of")},
+	}
+}
+
+// triggersListOptions list the triggers.
+type triggersListOptions struct{}
+
+func (o *triggersListOptions) AddFlags(*pflag.FlagSet) {}
+
+func (o *triggersListOptions) run(ctx context.Context, a *app, _ []string) error {
+	c, workspace, err := a.workspace(ctx)
+	if err != nil {
+		return err
+	}
+	doc, err := c.Triggers(ctx, workspace, "")
+	if err != nil {
+		return fmt.Errorf("failed to get triggers: %w", err)
+	}
+	if a.json() {
+		return a.printJSON(doc.Raw)
+	}
+	if len(doc.Value) == 0 {
+		fmt.Fprintln(a.stdout, "No triggers found.")
+		return nil
+	}
+	rows := [][]string{{"Name", "Watches", "Looked", "Runs", "Latest run", "State"}}
+	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
+		t := doc.Value[name]
+		looked, latest := "-", "-"
+		if t.Looked != nil && t.Looked.At > 0 {
+			looked = timeText(t.Looked.At)
+		}
+		if len(t.Past) > 0 {
+			latest = t.Past[len(t.Past)-1].RunID
+		}
+		rows = append(rows, []string{name, t.Watches, looked, strconv.FormatInt(t.Started, 10), latest, triggerState(t)})
+	}
+	return a.table(rows)
+}
+
+// triggerState says in a few words what a trigger does now.
+func triggerState(t client.Trigger) string {
+	waiting := ""
+	if t.Waiting > 0 {
+		waiting = fmt.Sprintf(", and has %s still to start", count(t.Waiting, "run"))
+	}
+	switch {
+	case t.Reason != "":
+		return "paused: " + t.Reason
+	case t.Paused:
+		return pausedText(t.PausedBy, 0) + waiting
+	case t.Looked != nil && t.Looked.Error != "":
+		return "failed" + onNode(t.Looked.Node) + ": " + t.Looked.Error
+	case t.Trouble != "":
+		return "failed " + t.Trouble
+	case t.Looked != nil && t.Looked.Waits != "":
+		return t.Looked.Waits + waiting
+	}
+	return "watches" + waiting
+}
+
+func onNode(name string) string {
+	if name == "" {
+		return ""
+	}
+	return " on " + name
+}
+
+// triggerOf finds a trigger by the name of its workflow.
+func (a *app) triggerOf(ctx context.Context, word string) (c *client.Client, workspace, name string, err error) {
+	module, target, err := a.workflowOf(ctx, word)
+	if err != nil {
+		return nil, "", "", err
+	}
+	c, workspace, err = a.workspace(ctx)
+	return c, workspace, module + "/" + target, err
+}
+
+// triggersInspectOptions show one trigger.
+type triggersInspectOptions struct{}
+
+func (o *triggersInspectOptions) AddFlags(*pflag.FlagSet) {}
+
+func (o *triggersInspectOptions) run(ctx context.Context, a *app, args []string) error {
+	c, workspace, name, err := a.triggerOf(ctx, args[0])
+	if err != nil {
+		return err
+	}
+	doc, err := c.Triggers(ctx, workspace, name)
+	if err != nil {
+		return fmt.Errorf("failed to get triggers: %w", err)
+	}
+	t, ok := doc.Value[name]
+	if !ok {
+		return &hintError{notFound("there is no trigger " + name), "'coflux triggers' shows those that exist"}
+	}
+	if a.json() {
+		return a.printJSONValue(t)
+	}
+	rows := append([][]string{{"Workflow", name}, {"Watches", t.Watches}}, sourceRows(t.Source)...)
+	if look := t.Looked; look != nil && look.At > 0 {
+		rows = append(rows, []string{"Looked", timeText(look.At) + onNode(look.Node) + ", " + foundText(*look)})
+		for _, note := range look.Notes {
+			rows = append(rows, []string{"Note", note})
+		}
+	}
+	if t.Looking {
+		rows = append(rows, []string{"Next look", "is under way"})
+	} else if t.Next != nil {
+		rows = append(rows, []string{"Next look", timeText(*t.Next)})
+	}
+	if err := a.facts(append(rows, []string{"State", triggerState(t)}, []string{"Runs so far", strconv.FormatInt(t.Started, 10)})); err != nil {
+		return err
+	}
+	if t.Looked != nil {
+		a.printOutput(*t.Looked)
+	}
+	rows = nil
+	for _, p := range slices.Backward(t.Past) {
+		rows = append(rows, []string{timeText(p.At), p.RunID, p.What})
+	}
+	return a.section("Latest runs", rows, "Time", "Run", "For")
+}
+
+// sourceRows are the settings of a trigger, in words.
+func sourceRows(s client.Source) (rows [][]string) {
+	if s.Every > 0 {
+		rows = append(rows, []string{"Looks", "every " + spanText(s.Every)})
+	}
+	gets := "the path"
+	switch {
+	case s.Kind != "files":
+		return rows
+	case s.Bare:
+		gets = "nothing"
+	case s.Copy:
+		gets = "a copy of the file"
+	}
+	if s.Batch != 0 && !s.Bare {
+		gets += ", for several files in a list"
+	}
+	whole := "at once"
+	if s.Marker != "" {
+		whole = "when its marker " + s.Marker + " is there"
+	} else if s.Rest > 0 {
+		whole = "when it has not changed for " + spanText(s.Rest)
+	}
+	return append(rows, []string{"Takes a file", whole}, []string{"A run gets", gets})
+}
+
+func foundText(look client.Look) string {
+	switch {
+	case look.Runs > 0:
+		return "found something for " + count(look.Runs, "run")
+	case look.Error != "":
+		return "failed"
+	}
+	return "found nothing to start"
+}
+
+// printOutput shows what the function of a trigger has printed.
+func (a *app) printOutput(look client.Look) {
+	if len(look.Output) > 0 {
+		a.note("\nOutput of the look:")
+	}
+	for _, text := range look.Output {
+		fmt.Fprintln(a.stdout, "  "+printable(text))
+	}
+}
+
+// triggersTestOptions show what a trigger would find.
+type triggersTestOptions struct{}
+
+func (o *triggersTestOptions) AddFlags(*pflag.FlagSet) {}
+
+func (o *triggersTestOptions) run(ctx context.Context, a *app, args []string) error {
+	c, workspace, name, err := a.triggerOf(ctx, args[0])
+	if err != nil {
+		return err
+	}
+	look, err := c.TestTrigger(ctx, workspace, name)
+	if err != nil {
+		return err
+	}
+	if a.json() {
+		err = a.printJSONValue(look)
+	} else {
+		a.printTrial(look)
+	}
+	if look.Error != "" {
+		return outcomeError{errors.New("the look failed" + onNode(look.Node) + ": " + look.Error)}
+	}
+	return err
+}
+
+func (a *app) printTrial(look client.Look) {
+	var lines []string
+	if look.Runs > 0 {
+		lines = append(lines, fmt.Sprintf("A look%s would start %s now, for:", onNode(look.Node), count(look.Runs, "run")))
+	} else if look.Error == "" {
+		lines = append(lines, "A look"+onNode(look.Node)+" would start nothing now.")
+	}
+	for _, what := range look.Found {
+		lines = append(lines, "  "+what)
+	}
+	if more := look.Runs - len(look.Found); more > 0 {
+		lines = append(lines, fmt.Sprintf("  and %d more", more))
+	}
+	if look.Waits != "" {
+		lines = append(lines, "It "+look.Waits)
+	}
+	for _, note := range look.Notes {
+		lines = append(lines, "Note: "+note)
+	}
+	for _, text := range lines {
+		fmt.Fprintln(a.stdout, printable(text))
+	}
+	a.printOutput(look)
+}
+
+// triggerChange does one thing to a trigger.
+type triggerChange struct{ verb, did string }
+
+func (o *triggerChange) AddFlags(*pflag.FlagSet) {}
+
+func (o *triggerChange) run(ctx context.Context, a *app, args []string) error {
+	c, workspace, name, err := a.triggerOf(ctx, args[0])
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	defer cancel()
+	if err := c.ChangeTrigger(ctx, o.verb, workspace, name); err != nil {
+		return err
+	}
+	if a.json() {
+		return a.printJSONValue(map[string]string{"name": name})
+	}
+	_, err = fmt.Fprintf(a.stdout, "%s trigger '%s'.\n", o.did, printable(name))
+	return err
+}
+
+func readTriggers(ctx context.Context, _ *completer, from *client.Client, workspace string) []candidate {
+	doc, err := from.Triggers(ctx, workspace, "")
+	return readNamed(doc, err, func(t client.Trigger) string { return t.Watches })
+}
+
+// pausedTriggers says which triggers start nothing because they began paused, "" if there are none.
+func pausedTriggers(ctx context.Context, c *client.Client, workspace, program string) string {
+	doc, _ := c.Triggers(ctx, workspace, "") // without an answer, there is nothing to say
+	maps.DeleteFunc(doc.Value, func(_ string, t client.Trigger) bool { return !t.Paused })
+	names := slices.Sorted(maps.Keys(doc.Value))
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Triggers begin paused here: %s. To start one: %s triggers resume %s", strings.Join(names, ", "), program, names[0])
+}

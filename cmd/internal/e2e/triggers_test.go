@@ -1,0 +1,179 @@
+package e2e
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// The examples of the page about triggers run as they stand there, but for their places and pauses. They go on when the leader dies.
+func TestTriggersOfTheDocumentation(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	m := newMesh(t)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	var prices atomic.Value
+	prices.Store("tea\n")
+	intranet := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, prices.Load()) }))
+	defer intranet.Close()
+	bucket := httptest.NewServer(gofakes3.New(s3mem.New(), gofakes3.WithAutoBucket(true)).Server())
+	defer bucket.Close()
+	put := func(key string) {
+		t.Helper()
+		request, _ := http.NewRequestWithContext(t.Context(), http.MethodPut, bucket.URL+"/exports/daily/"+key, strings.NewReader("{}"))
+		reply, err := http.DefaultClient.Do(request)
+		must(err)
+		must(reply.Body.Close())
+	}
+	order := func(customer string) {
+		t.Helper()
+		must(exec.Command("python3", "-c", `import sqlite3, sys
+with sqlite3.connect(sys.argv[1]) as db:
+    db.execute("create table if not exists orders (id integer primary key, customer)")
+    db.execute("insert into orders (customer) values (?)", sys.argv[2:])`, filepath.Join(m.dir, "shop.db"), customer).Run())
+	}
+	drop := filepath.Join(m.dir, "drop")
+	deliver := func(name, text string) { must(os.WriteFile(filepath.Join(drop, name), []byte(text), 0o600)) }
+
+	page, err := os.ReadFile("../../../node/docs/triggers.md")
+	must(err)
+	here := strings.NewReplacer(`"/drop/*.csv"`, `"`+drop+`/*.csv", every=1, rest=1`, "/data/", m.dir+"/", `"1m"`, "1", "batch=True", "batch=True, every=1",
+		`secrets=["AWS_`, `secrets=["AWS_ENDPOINT_URL", "AWS_`, "https://intranet.example.com", intranet.URL,
+		`IMAP4_SSL("mail.example.com")`, fmt.Sprintf(`IMAP4("127.0.0.1", %d)`, mailBox(t)))
+	blocks := regexp.MustCompile("(?s)```python\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	var repos []string
+	for i, module := range []string{"drop", "exports", "orders", "invoices", "prices", "after"} {
+		m.write(module+".py", here.Replace(blocks[i][1]))
+		repos = append(repos, "--repo", module)
+	}
+	for range 3 {
+		m.add(append(repos, "--pause-schedules")...)
+	}
+	m.ready()
+	leader := m.leader()
+	n := m.others(leader)[0]
+	coflux := func(args ...string) string {
+		t.Helper()
+		out, err := m.coflux(n, args...)
+		must(err)
+		return out
+	}
+	for name, value := range map[string]string{"AWS_ENDPOINT_URL": bucket.URL, "AWS_ACCESS_KEY_ID": "the-key-id", "AWS_SECRET_ACCESS_KEY": "the-secret", "MAIL_PASSWORD": "correct-horse"} {
+		must(n.client.SetSecret(t.Context(), m.workspace, name, value))
+	}
+	order("Ada")
+	if out := coflux("triggers", "test", "confirm"); !strings.Contains(out, "would start 1 run now") || !strings.Contains(out, `"Ada"`) {
+		t.Errorf("the test of a paused trigger says:\n%s", out)
+	}
+	for _, name := range []string{"report", "complain", "load", "merge", "confirm", "book", "reprice"} {
+		coflux("triggers", "resume", name)
+	}
+	await(t, patience, func() string {
+		doc, err := n.client.Triggers(t.Context(), m.workspace, "drop/load")
+		if trouble := doc.Value["drop/load"].Trouble; !strings.Contains(trouble, "the folder "+drop+" does not exist") {
+			return fmt.Sprintf("the trouble is %q, %v", trouble, err)
+		}
+		return ""
+	})
+
+	results := func(want ...string) {
+		t.Helper()
+		slices.Sort(want)
+		await(t, patience, func() string {
+			list, err := n.client.Runs(t.Context(), m.workspace, client.RunQuery{Limit: 100})
+			if err != nil {
+				return err.Error()
+			}
+			var got []string
+			for _, run := range list.Value.Runs {
+				out, _ := m.coflux(n, "runs", "result", run.RunID)
+				got = append(got, regexp.MustCompile(`run R\w+ failed: (\w+).*`).ReplaceAllString(run.Target+" "+strings.Join(strings.Fields(out), " "), "$1"))
+			}
+			if slices.Sort(got); !slices.Equal(got, want) {
+				return fmt.Sprintf("results %q, want %q\n%s", got, want, coflux("triggers"))
+			}
+			return ""
+		})
+	}
+	must(os.Mkdir(drop, 0o700))
+	deliver("März \xff.csv", "a\n1\n2\n")
+	deliver("latin.csv", "a\n\xe4\n")
+	for _, key := range []string{"mon/a.json", "mon/b.json", "tue/c.json", "mon/_SUCCESS"} {
+		put(key)
+	}
+	want := []string{"load 2", `report "2 rows were loaded"`, "load ", `complain "UnicodeDecodeError`, `merge ["a.json", "b.json"]`, `confirm "thanks, Ada"`,
+		`book "bill.pdf has 5 bytes"`, "reprice 1"}
+	results(want...)
+
+	leader.killed()
+	await(t, patience, func() string { // or the next runs may go to the dead node, and be lost with it
+		if doc, err := n.client.Triggers(t.Context(), m.workspace, "drop/load"); err != nil || doc.Value["drop/load"].Looked == nil {
+			return fmt.Sprint("the next leader has not looked: ", err)
+		}
+		return ""
+	})
+	deliver("april.csv", "a\n1\n2\n3\n")
+	put("tue/_SUCCESS")
+	order("Bo")
+	prices.Store("tea\ncoffee\n")
+	want = append(want, "load 3", `report "3 rows were loaded"`, `merge ["c.json"]`, `confirm "thanks, Bo"`, "reprice 2")
+	results(want...)
+
+	coflux("triggers", "forget", "book")
+	results(append(want, `book "bill.pdf has 5 bytes"`)...)
+	if out := coflux("triggers", "inspect", "load"); !strings.Contains(out, "april.csv") || strings.Contains(out, "failed") {
+		t.Errorf("inspect says:\n%s", out)
+	}
+}
+
+// mailBox serves one mail by IMAP, and gives the port.
+func mailBox(t *testing.T) int {
+	const mail = "Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\nHello\r\n--b\r\nContent-Type: application/pdf\r\n" +
+		"Content-Disposition: attachment; filename=bill.pdf\r\nContent-Transfer-Encoding: base64\r\n\r\nJVBERi0=\r\n--b--\r\n"
+	answers := map[string]string{"CAPABILITY": "* CAPABILITY IMAP4rev1\r\n", "UID SEARCH": "* SEARCH 7\r\n", "LOGOUT": "* BYE\r\n",
+		"UID FETCH": fmt.Sprintf("* 1 FETCH (UID 7 BODY[] {%d}\r\n%s)\r\n", len(mail), mail)}
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	serve := func(conn net.Conn) {
+		defer conn.Close()
+		fmt.Fprint(conn, "* OK\r\n")
+		for lines := bufio.NewScanner(conn); lines.Scan(); {
+			tag, command, _ := strings.Cut(lines.Text(), " ")
+			for begins, answer := range answers {
+				if strings.HasPrefix(command, begins) {
+					fmt.Fprint(conn, answer)
+				}
+			}
+			fmt.Fprint(conn, tag, " OK done\r\n")
+		}
+	}
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			go serve(conn)
+		}
+	}()
+	return listener.Addr().(*net.TCPAddr).Port
+}

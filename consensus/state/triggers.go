@@ -1,0 +1,174 @@
+package state
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"iter"
+)
+
+// Trigger starts runs of a workflow when something happens. The code of the workflow declares it, and its name is module/target.
+type Trigger struct {
+	rowCommon
+	Workspace string `codec:"w"`
+	Module    string `codec:"m"`
+	Target    string `codec:"t"`
+	Source    Source `codec:"s"`
+	// Removed: the code does not have it any more. The row stays, so that one that comes back remembers what it has started.
+	Removed bool `codec:"rm,omitempty"`
+	Paused  bool `codec:"pa,omitempty"`
+	// PausedBy names the person who has paused it. Reason says why it was paused, if no person did that.
+	PausedBy string `codec:"pb,omitempty"`
+	Reason   string `codec:"re,omitempty"`
+	// Trouble is why its latest looks have failed, "" while they succeed.
+	Trouble string `codec:"x,omitempty"`
+
+	// Memory is what its looks have left for the next one. Version grows with each change of Memory or Source: only a look that began with the present one counts.
+	Memory  []Memory `codec:"me,omitempty"`
+	Version int64    `codec:"v,omitempty"`
+	// Look is the id of the latest look that counted. Waiting is how many of its arrivals have no run yet.
+	Look    string `codec:"l,omitempty"`
+	Waiting int    `codec:"wt,omitempty"`
+	// Staging is the id of a look that has handed in only some of its arrivals so far, and Staged is how many.
+	Staging string `codec:"sg,omitempty"`
+	Staged  int    `codec:"sd,omitempty"`
+	// Untidy says that there may be arrivals of looks that did not count.
+	Untidy bool `codec:"u,omitempty"`
+
+	// Started counts all its runs, and Past has the latest of them, the newest last.
+	Started int64       `codec:"n,omitempty"`
+	Past    []Triggered `codec:"o,omitempty"`
+}
+
+// The kinds of sources. The texts are for ever.
+const (
+	SourceFiles    = "files"
+	SourceFunction = "function"
+	SourceFinished = "finished"
+)
+
+// Source says what a trigger watches. The names of the fields are those in which requests and frames carry them: they stay. Times are milliseconds.
+type Source struct {
+	Kind string
+	// What has the patterns of files, the name of the function, or the workflows (module/target).
+	What []string
+	// Every is the pause between looks. Timeout is how long a function may take.
+	Every   int64 `codec:",omitempty" json:",omitempty"`
+	Timeout int64 `codec:",omitempty" json:",omitempty"`
+	// Batch is how many things a run gets at most, in a list. 0 = one, without a list; BatchAll = all that a look finds.
+	Batch int `codec:",omitempty" json:",omitempty"`
+	// Bare runs get no argument.
+	Bare bool `codec:",omitempty" json:",omitempty"`
+	// Requires are the tags of the nodes that may look, and Secrets the names of those that a look gets.
+	Requires map[string][]string `codec:",omitempty" json:",omitempty"`
+	Secrets  []string            `codec:",omitempty" json:",omitempty"`
+
+	// Node is the only one that has the files, "" if all have them.
+	Node string `codec:",omitempty" json:",omitempty"`
+	// A file is whole when it has not changed for Rest, or, if there is a Marker, when that file is beside it.
+	Rest   int64  `codec:",omitempty" json:",omitempty"`
+	Marker string `codec:",omitempty" json:",omitempty"`
+	// Copy gives runs the files as assets, instead of their paths.
+	Copy bool `codec:",omitempty" json:",omitempty"`
+	// SkipExisting starts nothing for the files that the first look finds.
+	SkipExisting bool `codec:",omitempty" json:",omitempty"`
+
+	// Failed follows the runs that fail, instead of those that succeed.
+	Failed bool `codec:",omitempty" json:",omitempty"`
+}
+
+// BatchAll is the Batch without a limit.
+const BatchAll = -1
+
+// Digest tells sources apart. A node looks only for a source that its own code declares, so this must be hard to forge.
+func (s *Source) Digest() string {
+	text, _ := json.Marshal(s) // it has nothing that JSON cannot express
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:16])
+}
+
+// Memory is one part of what a trigger remembers. A look replaces only the parts that have changed.
+type Memory struct {
+	Name  string `codec:"n"`
+	Value Value  `codec:"v"`
+}
+
+// Triggered is a run that a trigger has started. At is log time, and What says in a few words for what.
+type Triggered struct {
+	At   int64  `codec:"a"`
+	Run  string `codec:"r"`
+	What string `codec:"w,omitempty"`
+}
+
+func (*Trigger) table() Table  { return TableTriggers }
+func (t *Trigger) key() string { return join(t.Workspace, t.Name()) }
+
+// Name is that of its workflow.
+func (t *Trigger) Name() string { return t.Module + "/" + t.Target }
+
+// Active tells whether it looks and starts runs.
+func (t *Trigger) Active() bool { return !t.Paused && !t.Removed }
+
+// busy tells whether it has arrivals to start, or to remove.
+func (t *Trigger) busy() bool {
+	return t.Active() && t.Waiting > 0 || t.Untidy && t.Waiting == 0 && t.Staging == ""
+}
+
+// Trigger reads one, nil when there is none.
+func (v *View) Trigger(workspace, name string) *Trigger {
+	return one[*Trigger](v, TableTriggers, "id", join(workspace, name))
+}
+
+// Triggers walks the triggers of a workspace by name.
+func (v *View) Triggers(workspace string) iter.Seq[*Trigger] {
+	return walk[*Trigger](v, TableTriggers, "id", join(workspace), "")
+}
+
+// AllTriggers walks the triggers of all workspaces.
+func (v *View) AllTriggers() iter.Seq[*Trigger] {
+	return walk[*Trigger](v, TableTriggers, "id", "", "")
+}
+
+// DeclaredTriggers walks the triggers that a module declares or has declared.
+func (v *View) DeclaredTriggers(workspace, module string) iter.Seq[*Trigger] {
+	return walk[*Trigger](v, TableTriggers, "id", join(workspace)+module+"/", "")
+}
+
+// BusyTriggers walks those that have arrivals to start, or to remove.
+func (v *View) BusyTriggers() iter.Seq[*Trigger] {
+	return walk[*Trigger](v, TableTriggers, "busy", "", "")
+}
+
+// Followers walks the active triggers of a workspace that wait for the end of runs.
+func (v *View) Followers(workspace string) iter.Seq[*Trigger] {
+	return walk[*Trigger](v, TableTriggers, "follows", join(workspace), "")
+}
+
+// AnyFollowers tells whether any workspace has such a trigger.
+func (v *View) AnyFollowers() bool { return first[*Trigger](v, TableTriggers, "follows", "") != nil }
+
+// Arrival is something that a trigger has found, until its run starts.
+type Arrival struct {
+	rowCommon
+	Workspace string `codec:"w"`
+	Trigger   string `codec:"t"`
+	// Look is the id of the one that found it. Number orders the arrivals of a look.
+	Look     string `codec:"l,omitempty"`
+	Number   int64  `codec:"n"`
+	Argument Value  `codec:"a"`
+	// What it is, in a few words.
+	What string `codec:"h,omitempty"`
+}
+
+func (*Arrival) table() Table  { return TableArrivals }
+func (a *Arrival) key() string { return join(a.Workspace, a.Trigger, a.Look) + be8(a.Number) }
+
+// WaitingArrivals walks the arrivals of a trigger that are to get runs, in their order.
+func (v *View) WaitingArrivals(t *Trigger) iter.Seq[*Arrival] {
+	return walk[*Arrival](v, TableArrivals, "id", join(t.Workspace, t.Name(), t.Look), "")
+}
+
+// Arrivals walks all arrivals of a trigger.
+func (v *View) Arrivals(t *Trigger) iter.Seq[*Arrival] {
+	return walk[*Arrival](v, TableArrivals, "id", join(t.Workspace, t.Name()), "")
+}

@@ -1,0 +1,91 @@
+package client
+
+import (
+	"context"
+	"net/url"
+)
+
+// Trigger starts runs of the workflow of the same name when something happens. Times are milliseconds.
+type Trigger struct {
+	Module string `json:"module"`
+	Target string `json:"target"`
+	Source Source `json:"source"`
+	// Watches says in a few words what Source says.
+	Watches string `json:"watches"`
+	Paused  bool   `json:"paused"`
+	// PausedBy names the person who has paused it. Reason says why it was paused, if no person did that.
+	PausedBy string `json:"pausedBy,omitempty"`
+	Reason   string `json:"reason,omitempty"`
+	// Trouble is why it cannot look, once that has failed three times in a row.
+	Trouble string `json:"trouble,omitempty"`
+	// Looked is its latest look under the present leader, null for none.
+	Looked *Look `json:"looked"`
+	// Looking says that a look is under way. Next is when the next one is due, null if that is not known.
+	Looking bool   `json:"looking"`
+	Next    *int64 `json:"next"`
+	// Waiting is how many things it has found that have no run yet.
+	Waiting int `json:"waiting"`
+	// Started counts all its runs, and Past has the latest of them, the newest last.
+	Started int64          `json:"started"`
+	Past    []TriggeredRun `json:"past"`
+}
+
+// Source says what a trigger watches. Times are milliseconds.
+type Source struct {
+	Kind         string              `json:"kind"` // files, function or finished
+	What         []string            `json:"what"` // patterns, the name of the function, or workflows
+	Every        int64               `json:"every,omitempty"`
+	Timeout      int64               `json:"timeout,omitempty"`
+	Batch        int                 `json:"batch,omitempty"` // how many things a run gets at most; -1 = all
+	Bare         bool                `json:"bare,omitempty"`  // runs get no argument
+	Requires     map[string][]string `json:"requires,omitempty"`
+	Secrets      []string            `json:"secrets,omitempty"`
+	Node         string              `json:"node,omitempty"`
+	Rest         int64               `json:"rest,omitempty"`
+	Marker       string              `json:"marker,omitempty"`
+	Copy         bool                `json:"copy,omitempty"` // runs get files, not paths
+	SkipExisting bool                `json:"skipExisting,omitempty"`
+	Failed       bool                `json:"failed,omitempty"` // it follows runs that fail
+}
+
+// Look is how one look of a trigger went.
+type Look struct {
+	At    int64  `json:"at"`
+	Node  string `json:"node,omitempty"`
+	Error string `json:"error,omitempty"`
+	// Runs is how many it has asked for, and Found describes the first twenty.
+	Runs  int      `json:"runs"`
+	Found []string `json:"found"`
+	// Waits says what it waits for, and Notes what else people may wonder about.
+	Waits string   `json:"waits,omitempty"`
+	Notes []string `json:"notes"`
+	// Output has the last lines that its function has printed, and the traceback.
+	Output []string `json:"output"`
+}
+
+// TriggeredRun is a run that a trigger has started, and for what.
+type TriggeredRun struct {
+	At    int64  `json:"at"`
+	RunID string `json:"runId"`
+	What  string `json:"what"`
+}
+
+// Triggers lists the triggers of a workspace by name, or the one with a name.
+func (c *Client) Triggers(ctx context.Context, workspace, name string) (Document[map[string]Trigger], error) {
+	var only url.Values
+	if name != "" {
+		only = url.Values{"name": {name}}
+	}
+	return read[map[string]Trigger](ctx, c, topic("workspaces", workspace, "triggers"), only)
+}
+
+// ChangeTrigger does one of pause, resume, forget and look.
+func (c *Client) ChangeTrigger(ctx context.Context, verb, workspace, name string) error {
+	return c.change(ctx, "/api/"+verb+"_trigger", map[string]any{"workspaceId": workspace, "name": name}, nil)
+}
+
+// TestTrigger tells what a trigger would find now.
+func (c *Client) TestTrigger(ctx context.Context, workspace, name string) (look Look, err error) {
+	err = c.post(ctx, call{path: "/api/test_trigger", body: map[string]string{"workspaceId": workspace, "name": name}, timeout: -1}, &look)
+	return look, err
+}

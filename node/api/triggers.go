@@ -1,0 +1,196 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/newfiles"
+	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// Looks is the leader, as far as it has the agents look for triggers.
+type Looks interface {
+	// Watches tells how the latest looks went, by the name of the trigger.
+	Watches(workspace string) map[string]wire.Watch
+	LookSoon(workspace, name string)
+	// TryLook tells what a trigger would find now.
+	TryLook(ctx context.Context, t *state.Trigger) (wire.Watch, error)
+}
+
+// maxWatched is how many patterns or workflows a trigger may name.
+const maxWatched = 100
+
+// ParseSource reads the trigger in the definition of a workflow, nil for none, and says in a sentence what is wrong with it.
+func ParseSource(text json.RawMessage) (*state.Source, error) {
+	if len(text) == 0 || string(text) == "null" {
+		return nil, nil
+	}
+	var given client.Source
+	if json.Unmarshal(text, &given) != nil || !slices.Contains([]string{state.SourceFiles, state.SourceFunction, state.SourceFinished}, given.Kind) {
+		return nil, errors.New("its trigger is not an object of the kind files, function or finished")
+	}
+	s := state.Source(given)
+	switch {
+	case len(s.What) == 0 || len(s.What) > maxWatched || slices.ContainsFunc(s.What, func(w string) bool { return len(w) > 1024 }):
+		return nil, fmt.Errorf("its trigger names from 1 to %d patterns or workflows, of at most 1024 bytes", maxWatched)
+	case !isMillis(s.Every) || !isMillis(s.Timeout) || !isMillis(s.Rest) || s.Every < 1000 && s.Kind != state.SourceFinished || s.Batch < state.BatchAll:
+		return nil, errors.New("its trigger looks at most once a second, and has no negative numbers")
+	}
+	for _, what := range s.What {
+		if _, err := newfiles.Parse(what); err != nil && s.Kind == state.SourceFiles {
+			return nil, fmt.Errorf("its trigger: %w", err)
+		}
+	}
+	return &s, scheduler.CheckTags(s.Requires)
+}
+
+// triggers lists the triggers of a workspace by name, or the one that the parameter name names. Only the leader knows their latest looks, so it answers
+// unless the client takes what this node has.
+func (s *Server) triggers(w http.ResponseWriter, r *http.Request) error {
+	workspace := r.PathValue("workspace")
+	looks, elsewhere := s.Looks()
+	reading, err := s.readWorkspace(w, r, workspace)
+	if err != nil {
+		return err
+	}
+	var watches map[string]wire.Watch
+	if looks != nil {
+		watches = looks.Watches(workspace)
+	}
+	doc, only := map[string]client.Trigger{}, r.URL.Query().Get("name")
+	for t := range reading.View.Triggers(workspace) {
+		if !t.Removed && (only == "" || only == t.Name()) {
+			doc[t.Name()] = newTriggerDoc(t, watches[t.Name()])
+		}
+	}
+	if stale, _ := wantsStale(r); elsewhere != nil && len(doc) > 0 && !stale && !PassedOn(r) {
+		return elsewhere
+	}
+	writeJSON(w, http.StatusOK, doc)
+	return nil
+}
+
+func newTriggerDoc(t *state.Trigger, w wire.Watch) client.Trigger {
+	doc := client.Trigger{Module: t.Module, Target: t.Target, Source: client.Source(t.Source), Watches: watches(&t.Source), Paused: t.Paused, PausedBy: t.PausedBy,
+		Reason: t.Reason, Trouble: t.Trouble, Looking: w.Looking, Waiting: t.Waiting, Started: t.Started, Past: []client.TriggeredRun{}}
+	follows := t.Source.Kind == state.SourceFinished
+	if w.At > 0 && !follows || w.Last.Error != "" || w.Last.Waits != "" {
+		doc.Looked = newLookDoc(w)
+	}
+	if !t.Paused && !w.Looking && !follows {
+		doc.Next = timeOrNil(w.Next)
+	}
+	for _, p := range t.Past {
+		doc.Past = append(doc.Past, client.TriggeredRun{At: p.At, RunID: p.Run, What: p.What})
+	}
+	return doc
+}
+
+func newLookDoc(w wire.Watch) *client.Look {
+	return &client.Look{At: w.At, Node: w.Node, Error: w.Last.Error, Runs: w.Last.Runs, Found: orEmpty(w.Last.Found), Waits: w.Last.Waits, Notes: orEmpty(w.Last.Notes), Output: orEmpty(w.Last.Output)}
+}
+
+// watches says in a few words what a source is.
+func watches(s *state.Source) string {
+	what := strings.Join(s.What, ", ")
+	switch {
+	case s.Kind == state.SourceFunction:
+		return what + "()"
+	case s.Kind == state.SourceFinished && s.Failed:
+		return "failed runs of " + what
+	case s.Kind == state.SourceFinished:
+		return "successful runs of " + what
+	case s.Node != "":
+		return what + " on " + s.Node
+	}
+	return what
+}
+
+func (s *Server) pauseTrigger(w http.ResponseWriter, r *http.Request) error {
+	return s.onNamed(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
+		q := &scheduler.PauseTrigger{RequestID: id, Workspace: workspace, Name: name}
+		return q, &q.RequestID
+	})
+}
+
+func (s *Server) resumeTrigger(w http.ResponseWriter, r *http.Request) error {
+	return s.onNamed(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
+		q := &scheduler.PauseTrigger{RequestID: id, Workspace: workspace, Name: name, Resume: true}
+		return q, &q.RequestID
+	})
+}
+
+func (s *Server) forgetTrigger(w http.ResponseWriter, r *http.Request) error {
+	return s.onNamed(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
+		q := &scheduler.ForgetTrigger{RequestID: id, Workspace: workspace, Name: name}
+		return q, &q.RequestID
+	})
+}
+
+// looking reads the body of a request that names a trigger which is to look.
+func (s *Server) looking(w http.ResponseWriter, r *http.Request) (Looks, *state.Trigger, error) {
+	b, err := readBody(w, r)
+	if err != nil {
+		return nil, nil, err
+	}
+	workspace, name := b.required("workspaceId", plainText, maxName), b.required("name", plainText, 2*maxName+1)
+	if err := b.err(); err != nil {
+		return nil, nil, err
+	}
+	reading, err := s.readWorkspace(w, r, workspace)
+	if err != nil {
+		return nil, nil, err
+	}
+	t := reading.View.Trigger(workspace, name)
+	switch {
+	case t == nil || t.Removed:
+		return nil, nil, scheduler.NoTrigger(name)
+	case t.Source.Kind == state.SourceFinished:
+		return nil, nil, invalid("name", "invalid", "trigger "+name+" does not look: it starts when a run of "+strings.Join(t.Source.What, " or ")+" ends")
+	}
+	looks, err := s.Looks()
+	return looks, t, err
+}
+
+// lookTrigger has a trigger look now, and does not wait for that.
+func (s *Server) lookTrigger(w http.ResponseWriter, r *http.Request) error {
+	looks, t, err := s.looking(w, r)
+	if err != nil {
+		return err
+	}
+	if t.Paused {
+		return &Error{Code: scheduler.CodeBadRequest, Message: "trigger " + t.Name() + " is paused", Hint: "resume it, or test it to see what it would find"}
+	}
+	looks.LookSoon(t.Workspace, t.Name())
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// testTrigger answers what a trigger would find now.
+func (s *Server) testTrigger(w http.ResponseWriter, r *http.Request) error {
+	looks, t, err := s.looking(w, r)
+	if err != nil {
+		return err
+	}
+	ctx, done, err := s.lasting(r)
+	if err != nil {
+		return err
+	}
+	defer done()
+	found, err := looks.TryLook(ctx, t)
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTime)) // not every writer of a test can
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, newLookDoc(found))
+	return nil
+}

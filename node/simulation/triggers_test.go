@@ -1,0 +1,209 @@
+package simulation
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// TestSimTriggers lets rows and files arrive while nodes die, leaders change, clocks jump, the folder goes away and the code changes. Each gets exactly one
+// run, and each successful run of a file exactly one follower. Seeds as in TestSimNemesis.
+func TestSimTriggers(t *testing.T) {
+	t.Parallel()
+	first, last := uint64(1), uint64(6)
+	if os.Getenv("COFLUX_SLOW") != "" {
+		last = 30
+	}
+	last = simEnv(t, "COFLUX_SIM_SEEDS", last)
+	if seed := simEnv(t, "COFLUX_SIM_SEED", 0); seed > 0 {
+		first, last = seed, seed
+	}
+	for seed := first; seed <= last && !t.Failed(); seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			dir := t.TempDir()
+			synctest.Test(t, func(t *testing.T) { triggersRun(t, seed, dir) })
+		})
+	}
+}
+
+// arrivals is the world that the triggers watch.
+type arrivals struct {
+	*nemesis
+	folder string
+	files  int
+	rows   atomic.Int64
+}
+
+func triggersRun(t *testing.T, seed uint64, dir string) {
+	c := newSimCluster(t, 4)
+	c.encoded, c.short = seed%2 == 0, 3_000
+	w := &arrivals{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, hurt: map[string]bool{}}, folder: filepath.Join(dir, "drop")}
+	w.must(os.Mkdir(w.folder, 0o700))
+	done := func(*simBody, string) (string, error) { return "done", nil }
+	c.programs = map[string]program{"row": w.row, "file": done, "after": done}
+	c.sources = map[string]*state.Source{
+		"row":   {Kind: state.SourceFunction, What: []string{"rows"}, Every: 1000},
+		"file":  {Kind: state.SourceFiles, What: []string{w.folder + "/*"}, Every: 1000, Rest: 500},
+		"after": {Kind: state.SourceFinished, What: []string{"m/file"}},
+	}
+	defer c.stop()
+	c.grow(3)
+	w.deploy(true)
+	for range 12 {
+		w.arrive()
+		w.fault()
+		w.rest(1500)
+		w.disturb()
+	}
+	w.heal()
+	for _, n := range c.all() {
+		n.skew.Store(0)
+	}
+	defer func() {
+		if l := w.leader(); t.Failed() && l != nil {
+			t.Logf("%d files, %d rows; the latest looks: %+v", w.files, w.rows.Load(), l.coord.Leader().Watches(w.workspace()))
+		}
+	}()
+	w.eventually("all have their runs", 3*time.Minute, func() bool {
+		l := w.leader()
+		return l != nil && w.started(l, "row") >= w.rows.Load() && w.started(l, "file") >= int64(w.files)
+	})
+	w.quiesce()
+	time.Sleep(5 * time.Second) // for looks that would find something again
+	w.count()
+}
+
+func (w *arrivals) must(err error) {
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *arrivals) workspace() string { return w.led().store.View().WorkspaceByName("p", "w").ID }
+
+func (w *arrivals) started(at *simNode, target string) int64 {
+	v := at.store.View()
+	return v.Trigger(v.WorkspaceByName("p", "w").ID, "m/"+target).Started
+}
+
+// deploy registers the workflows, with the triggers that look or without.
+func (w *arrivals) deploy(looking bool) {
+	m := scheduler.ModuleManifest{Module: "m"}
+	for _, name := range []string{"after", "file", "row"} {
+		flow := scheduler.WorkflowDefinition{Name: name, Definition: fmt.Append(nil, looking)}
+		if looking || name == "after" {
+			flow.Trigger = w.sources[name]
+		}
+		m.Workflows = append(m.Workflows, flow)
+	}
+	w.ask(&scheduler.RegisterManifests{Workspace: w.workspace(), Modules: []scheduler.ModuleManifest{m}})
+}
+
+// arrive adds some files and rows. Now and then there are more rows than one request takes.
+func (w *arrivals) arrive() {
+	for range w.rng.IntN(4) {
+		w.must(os.WriteFile(filepath.Join(w.folder, strconv.Itoa(w.files)), nil, 0o600))
+		w.files++
+	}
+	w.rows.Add(int64(w.rng.IntN(4)))
+	if w.rng.IntN(8) == 0 {
+		w.rows.Add(40)
+	}
+}
+
+// disturb does one of the things that concern triggers alone.
+func (w *arrivals) disturb() {
+	switch w.rng.IntN(8) {
+	case 0:
+		skew := time.Duration(w.rng.IntN(3)-1) * time.Hour
+		for _, n := range w.all()[w.rng.IntN(2)*2:] {
+			n.skew.Store(int64(skew))
+		}
+	case 1, 2: // an empty mount point, or none
+		w.must(os.Rename(w.folder, w.folder+".away"))
+		if w.rng.IntN(2) == 0 {
+			w.must(os.Mkdir(w.folder, 0o700))
+		}
+		w.rest(5000)
+		w.must(errors.Join(os.RemoveAll(w.folder), os.Rename(w.folder+".away", w.folder)))
+	case 3:
+		w.deploy(false)
+		w.rest(500)
+		w.deploy(true)
+	case 4:
+		workspace := w.workspace()
+		w.ask(&scheduler.PauseTrigger{Workspace: workspace, Name: "m/row"})
+		w.rest(500)
+		w.ask(&scheduler.PauseTrigger{Workspace: workspace, Name: "m/row", Resume: true})
+	}
+}
+
+// row is the workflow, and the function that returns the rows after the last one that it knows. It is slow, so that faults meet it.
+func (w *arrivals) row(b *simBody, _ string) (string, error) {
+	if !b.job.Look {
+		return "done", nil
+	}
+	var last int64
+	_ = json.Unmarshal(b.job.Checkpoints["state"].Value, &last) // none at first
+	rows, luck := w.rows.Load(), newProgramRand(b.job.ExecutionID)
+	for id := last; id < rows; id++ {
+		if _, err := b.submitWith(withOptions(nil), "row", fmt.Sprint(id, strings.Repeat(" ", 3000))); err != nil {
+			return "", err
+		}
+	}
+	if rows > last {
+		b.say(func() {
+			b.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: map[string]pyexec.Value{"state": pyexec.Inline(fmt.Append(nil, rows))}}, func() {})
+		})
+	}
+	if b.sleep(time.Duration(luck.IntN(1500)) * time.Millisecond); luck.IntN(6) == 0 {
+		return "", errors.New("the database is away")
+	}
+	return "", nil
+}
+
+// count compares the runs with what has arrived.
+func (w *arrivals) count() {
+	v, runs := w.led().store.View(), map[string]int{}
+	for run := range v.RunsByWorkspace(w.workspace(), 0, "") {
+		var argument string
+		w.must(json.Unmarshal(v.Step(state.StepID{Run: run.ID, Number: 1}).Arguments[0].Data, &argument))
+		if run.Target == "after" {
+			runs["after "+run.Labels["after"]]++
+			continue
+		}
+		runs[run.Target+" "+filepath.Base(strings.TrimSpace(argument))]++
+		if run.Target == "file" && scheduler.Outcome(v, state.ExecutionID{Run: run.ID, Step: 1, Attempt: 1}).Type == state.ResultValue {
+			runs["after "+run.ID]--
+		}
+	}
+	for i := range w.files {
+		runs[fmt.Sprint("file ", i)]--
+	}
+	for i := range w.rows.Load() {
+		runs[fmt.Sprint("row ", i)]--
+	}
+	for what, more := range runs {
+		if more != 0 {
+			w.t.Errorf("%s has %+d runs more than it should", what, more)
+		}
+	}
+	for t := range v.AllTriggers() {
+		for a := range v.Arrivals(t) {
+			w.t.Errorf("an arrival is left: %s of %s", a.What, a.Trigger)
+		}
+	}
+}

@@ -1,0 +1,228 @@
+"""What starts a workflow when something happens: @workflow(on=...). Nodes look at files themselves; _looks runs the functions."""
+
+from __future__ import annotations
+
+import os
+
+from coflux._options import milliseconds, secret_names, tags
+from coflux._parameters import _EITHER, _KEYWORD, Parameters, unwrapped
+from coflux._target import Target
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
+
+    from coflux._decorators import Decorator
+    from coflux._options import Duration, Names, Tags
+
+# The batch without a limit.
+ALL = -1
+
+
+class Source:
+    """What a trigger watches."""
+
+    def __init__(self, kind: str, what: list[str], **settings: object) -> None:
+        self.settings: dict[str, Any] = {"kind": kind, "what": what, **settings}
+
+    def wire(self, target: Target[..., Any]) -> dict[str, object]:
+        """The source of a workflow, as a manifest has it."""
+        out = dict(self.settings)
+        out["bare"] = out.get("bare") or not target.parameters.kinds
+        if out["kind"] == "finished":
+            out["what"] = [name if "/" in name else f"{target.module}/{name}" for name in out["what"]]
+        else:
+            out["requires"] = {"node": [out["node"]]} if out.get("node") else out.get("requires") or target.options.requires
+        if out["kind"] == "files":
+            out["copy"] = _takes_files(target)
+            if any(pattern.startswith("s3://") for pattern in out["what"]):
+                out["secrets"] = [name for name in target.secrets if name.startswith("AWS_")]
+        return {name: value for name, value in out.items() if value}
+
+
+class Trigger(Source):
+    """A function that looks for new things: what @trigger makes of it. Call it like the function, for example in tests."""
+
+    def __init__(self, fn: Callable[..., Any], **settings: object) -> None:
+        self.__name__: str = getattr(fn, "__name__", type(fn).__name__)
+        super().__init__("function", [self.__name__], **settings)
+        self.fn = self.__wrapped__ = fn
+        self.__doc__ = fn.__doc__
+        parameters = Parameters(fn)
+        self.has_state = bool(parameters.kinds)
+        names = list(parameters.kinds)
+        if isinstance(fn, Target):
+            raise TypeError(f"{self.__name__} is a {fn.kind}: a trigger is a function of its own, which @workflow(on=...) names")
+        if names and (parameters.kinds[names[0]] > _EITHER or not isinstance(parameters.defaults.get(names[0]), (dict, type(None)))):
+            raise TypeError(f"the parameter of the trigger {self.__name__} gets a dict that the mesh keeps: write def {self.__name__}(state), and state.get({names[0]!r})")
+        _needs_defaults(f"the trigger {self.__name__} gets only its state", parameters, names[1:])
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        return self.fn(*args, **kwargs)
+
+
+def new_files(
+    *patterns: str | os.PathLike[str],
+    node: str | None = None,
+    every: Duration = "10s",
+    rest: Duration | None = None,
+    marker: str | None = None,
+    batch: bool | int = False,
+    existing: bool = True,
+) -> Source:
+    """Starts a workflow for each new or changed file: `@workflow(on=new_files("/drop/*.csv"))`.
+
+    The first parameter of the workflow gets the path. If it is annotated as `File`, it gets a copy of the file, on whichever node the workflow runs.
+
+    patterns: whole paths with `*`, `?`, `[...]` and `**`, or `s3://bucket/prefix/*.csv`. One that ends with a slash means all files of that folder.
+    node: the name of the node that has the folder. Without it, all nodes that serve the module have to see the same folder.
+    every: the pause between two looks.
+    rest: how long the size and the time of a file must stay the same before it counts as whole: 10 seconds if not given, and 0 for S3. Give 0 if
+        files get their names when they are whole.
+    marker: the file that says that another one is whole, instead of rest: an ending such as ".done", or a name such as "_SUCCESS".
+    batch: True gives one run a list of all new files, and a number gives each run a list of at most so many.
+    existing: whether the files that the first look finds get runs, too.
+    """
+    if not patterns:
+        raise TypeError('new_files() needs a pattern, such as "/drop/*.csv"')
+    texts = [_pattern(pattern) for pattern in patterns]
+    if marker is not None and (not isinstance(marker, str) or not marker.strip(".") or "/" in marker or "*" in marker):
+        raise ValueError(f"marker is an ending such as '.done' or a name such as '_SUCCESS', not {marker!r}")
+    if marker is not None and rest is not None:
+        raise ValueError("rest and marker exclude each other: give one of them")
+    if rest is None:
+        rest = 0 if marker or all(text.startswith("s3://") for text in texts) else 10
+    if node is not None and (not isinstance(node, str) or not node):
+        raise TypeError(f"node is the name of a node, as 'coflux nodes' shows it, not {node!r}")
+    return Source("files", texts, node=node, every=_every(every), rest=milliseconds("rest", rest), marker=marker, batch=_batch(batch), skipExisting=not existing)
+
+
+def finished(*workflows: str | Target[..., Any], failed: bool = False, result: bool = True) -> Source:
+    """Starts a workflow each time that a run of another one has succeeded: `@workflow(on=finished("etl.load"))`.
+
+    The first parameter of the workflow gets the result.
+
+    workflows: the other ones: the workflows themselves, "module.name", or only the name if the module is the same.
+    failed: start when a run has failed for good, instead. The parameter gets a dict with `run`, `workflow` and `error`.
+    result: with False, no parameter gets anything.
+    """
+    if not workflows:
+        raise TypeError('finished() needs a workflow, such as "etl.load"')
+    return Source("finished", [_workflow_name(each) for each in workflows], failed=bool(failed), bare=not result)
+
+
+def trigger(
+    fn: Callable[..., Any] | None = None,
+    /,
+    *,
+    every: Duration = "1m",
+    timeout: Duration = "1m",
+    batch: bool | int = False,
+    requires: Tags | None = None,
+    secrets: Names = (),
+) -> Trigger:
+    """Makes a function look for new things. `@workflow(on=function)` starts a run for each thing in the list that it returns.
+
+    If the function has a parameter, it gets a dict that the mesh keeps from look to look, and returns only what is new. A function without
+    a parameter returns all that is there, and new is what it did not return the time before.
+
+    fn: the function, if `@trigger` is written without parentheses.
+    every: the pause between two looks.
+    timeout: the time after which a look is ended and has failed.
+    batch: True gives one run a list of all new things, and a number gives each run a list of at most so many.
+    requires: tags of the nodes that can look; by default, those of the workflow.
+    secrets: names of secrets that the function finds in os.environ.
+    """
+    limit = milliseconds("timeout", timeout)
+    if not 0 < limit <= 30 * 60_000:
+        raise ValueError(f"the timeout of a trigger is at most 30 minutes, and not 0: {timeout!r}. Leave long work to the workflow")
+    settings = dict(every=_every(every), timeout=limit, batch=_batch(batch), requires=tags(requires), secrets=list(secret_names(secrets)))
+    if fn is not None and not callable(fn):
+        raise TypeError(f"trigger() takes its options by name: write @trigger(every={fn!r})")
+
+    def decorate(fn: Callable[..., Any]) -> Trigger:
+        return Trigger(fn, **settings)
+
+    return decorate if fn is None else decorate(fn)  # type: ignore[return-value]  # to type checkers, a call of a Trigger gives anything
+
+
+def started_by(on: object, decorator: Decorator) -> Decorator:
+    """The decorator of a workflow with on=."""
+    if isinstance(on, (list, tuple)):
+        raise TypeError("on= takes one trigger. new_files() and finished() take several patterns or workflows; for other mixtures, write a small workflow for each")
+    if isinstance(on, Target):
+        raise TypeError(f"write on=finished({on.name}) to start when that has finished")
+    if not isinstance(on, Source):
+        raise TypeError(f"on= takes new_files(...), finished(...) or a function with @trigger, not {on!r}")
+
+    def decorate(fn: Any) -> Any:
+        target = decorator(fn)
+        names, bare = list(target.parameters.kinds), on.settings.get("bare")
+        if target.refusal:
+            return target
+        if names and not bare and target.parameters.kinds[names[0]] not in (_EITHER - 1, _EITHER, _KEYWORD):
+            raise TypeError(f"{target.name} has a trigger, so it needs an ordinary first parameter for what is new")
+        if on.settings["kind"] == "finished" and {target.name, f"{target.module}/{target.name}"} & set(on.settings["what"]):
+            raise ValueError(f"{target.name} would start itself for ever: use recurrent=True or a schedule for that")
+        _needs_defaults(f"{target.name} has a trigger", target.parameters, names if bare else names[1:])
+        target.on = on
+        return target
+
+    return decorate
+
+
+def _needs_defaults(because: str, parameters: Parameters, names: list[str]) -> None:
+    for name in names:
+        if name not in parameters.defaults:
+            raise TypeError(f"{because}, so its parameter {name} needs a default")
+
+
+def _pattern(pattern: object) -> str:
+    text = os.fspath(pattern) if isinstance(pattern, (str, os.PathLike)) else None
+    if not isinstance(text, str):
+        raise TypeError(f'a pattern is a text or a Path, such as "/drop/*.csv", not {pattern!r}')
+    text = os.path.expanduser(text)
+    if not text.startswith(("/", "s3://")):
+        raise ValueError(f"{text!r} has to begin with / or s3://, because each node has another current directory. Beside the module, it is Path(__file__).parent / {text!r}")
+    return text
+
+
+def _workflow_name(given: object) -> str:
+    if isinstance(given, Target) and given.kind != "workflow":
+        raise TypeError(f"{given.name} is a task, and finished() follows the runs of workflows")
+    if isinstance(given, Target):
+        return f"{given.module}/{given.name}"
+    if not isinstance(given, str) or not given:
+        raise TypeError(f'finished() takes workflows, or their names such as "etl.load", not {given!r}')
+    return given if "/" in given else "/".join(given.rsplit(".", 1))
+
+
+def _every(every: object) -> int:
+    pause = milliseconds("every", every)
+    if pause < 1000:
+        raise ValueError(f"every is at least a second, not {every!r}")
+    return pause
+
+
+def _batch(batch: object) -> int:
+    if batch is True:
+        return ALL
+    if not isinstance(batch, int) or batch < 0:
+        raise ValueError(f"batch is True, or how many things a run gets at most, not {batch!r}")
+    return int(batch)
+
+
+def _takes_files(target: Target[..., Any]) -> bool:
+    """Whether the first parameter is annotated with File or Asset, or a list of them."""
+    import typing
+
+    from coflux._annotations import _evaluated, _raw
+
+    def names_files(annotation: object) -> bool:
+        own = isinstance(annotation, type) and annotation.__module__.startswith("coflux") and annotation.__name__ in ("File", "Asset")
+        return own or any(names_files(part) for part in typing.get_args(annotation))
+
+    fn = unwrapped(target.fn)
+    return any(names_files(_evaluated(_raw(fn).get(name), fn)) for name in list(target.parameters.kinds)[:1])

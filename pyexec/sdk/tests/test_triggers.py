@@ -1,0 +1,133 @@
+"""What @workflow(on=...) declares, and what a look of a function sends."""
+
+from __future__ import annotations
+
+import datetime
+import tempfile
+import unittest
+from pathlib import Path
+from typing import Any
+
+from coflux import File, _codec, _context, _looks, finished, new_files, task, trigger, workflow
+
+
+def declared(on: Any, fn: Any, **options: Any) -> Any:
+    return workflow(on=on, **options)(fn).definition["trigger"]
+
+
+class Declaring(unittest.TestCase):
+    def test_files(self) -> None:
+        def by_path(path: Path) -> None: ...
+        def by_copy(files: list[File]) -> None: ...
+
+        plain = {"kind": "files", "what": ["/drop/*.csv"], "every": 10_000, "rest": 10_000}
+        self.assertEqual(declared(new_files(Path("/drop") / "*.csv"), by_path), plain)
+        self.assertEqual(declared(new_files("/drop/*.csv"), by_path, requires={"gpu": True}), {**plain, "requires": {"gpu": ["true"]}})
+        self.assertEqual(
+            declared(new_files("/drop/*.csv", node="n", batch=True), by_copy, requires={"gpu": True}),
+            {**plain, "node": "n", "requires": {"node": ["n"]}, "batch": -1, "copy": True},
+        )
+        self.assertEqual(
+            declared(new_files("s3://b/"), by_path, secrets=["AWS_REGION", "OTHER"]), {"kind": "files", "what": ["s3://b/"], "every": 10_000, "secrets": ["AWS_REGION"]}
+        )
+
+    def test_names_of_workflows(self) -> None:
+        def after() -> None: ...
+
+        found = declared(finished("a.b.load", "a.b/other", "near"), after)
+        self.assertEqual(found, {"kind": "finished", "what": ["a.b/load", "a.b/other", f"{__name__}/near"], "bare": True})
+
+    def test_mistakes_get_a_sentence(self) -> None:
+        def one(thing: Any) -> None: ...
+        def two(thing: Any, other: Any) -> None: ...
+        def cursor(last: int = 0) -> None: ...
+
+        for mistake, sentence in [
+            (lambda: new_files("inbox/*.csv"), r"Path\(__file__\).parent / 'inbox/\*.csv'"),
+            (lambda: new_files("/a", rest=1, marker=".done"), "exclude each other"),
+            (lambda: new_files("/a", every=0.1), "at least a second"),
+            (lambda: new_files("/a", batch="all"), "batch is True"),
+            (lambda: declared(new_files("/a"), two), "other needs a default"),
+            (lambda: declared(finished("a.b", result=False), one), "thing needs a default"),
+            (lambda: declared(finished("one"), one), "itself for ever"),
+            (lambda: declared([new_files("/a")], one), "one trigger"),
+            (lambda: declared(two, one), "a function with @trigger"),
+            (lambda: declared(workflow(two), one), r"on=finished\(two\)"),
+            (lambda: finished(task(one)), "is a task"),
+            (lambda: trigger(cursor), r"state.get\('last'\)"),
+            (lambda: trigger("1m"), "every='1m'"),
+        ]:
+            with self.subTest(sentence), self.assertRaisesRegex((TypeError, ValueError), sentence):
+                mistake()
+
+
+class Node:
+    """Stands for the context of a look, and keeps the state as a node does."""
+
+    def __init__(self, directory: str, fn: Any, **options: Any) -> None:
+        self.directory = directory
+        self.target = workflow(on=trigger(**options)(fn))(takes_one)
+        self.checkpoints: dict[str, Any] = {}
+        self.warnings: list[str] = []
+
+    def look(self) -> list[Any]:
+        self.found: list[Any] = []
+        try:
+            _looks.run(self, self.target)
+        finally:
+            _context.leave()
+        return self.found
+
+    def serialize(self, value: object, source: str) -> Any:
+        _context.leave()
+        return _codec.serialize(value, self.directory, source=source)
+
+    def submit(self, params: dict[str, Any]) -> None:
+        self.found.append(_codec.deserialize(params["arguments"][0]))
+
+    def notify(self, method: str, params: dict[str, Any]) -> None:
+        self.checkpoints.update(params["set"])
+
+    def log(self, level: int, text: str, values: object) -> None:
+        self.warnings.append(text)
+
+    def settle(self) -> None: ...
+
+
+def takes_one(thing: Any) -> None: ...
+
+
+class Looking(unittest.TestCase):
+    def node(self, fn: Any, **options: Any) -> Node:
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        return Node(directory.name, fn, **options)
+
+    def test_state_keeps_its_types_and_changes_inside(self) -> None:
+        async def days(state: dict[str, Any]) -> Any:
+            seen = state.setdefault("seen", [datetime.date(2026, 1, 1)])
+            for _ in range(3):
+                seen.append(seen[-1] + datetime.timedelta(1))
+                yield seen[-1].day
+
+        node = self.node(days, batch=2)
+        self.assertEqual([node.look(), node.look()], [[[2, 3], [4]], [[5, 6], [7]]])
+
+    def test_without_state_new_is_what_was_not_there_before(self) -> None:
+        answers = iter([["a", {"x": 1, "y": {2, 3}}, "a"], [{"y": {3, 2}, "x": 1}, "b"], ["a"]])
+
+        def there() -> Any:
+            return next(answers)
+
+        node = self.node(there)
+        self.assertEqual([node.look(), node.look(), node.look()], [["a", {"x": 1, "y": {2, 3}}], ["b"], ["a"]])
+
+    def test_what_is_no_list_is_refused(self) -> None:
+        for value in ("text", {"id": 1}, 7):
+            with self.subTest(value), self.assertRaisesRegex(TypeError, r"write \[thing\] for one"):
+                self.node(lambda state, value=value: value).look()
+
+    def test_a_state_that_stays_is_mentioned(self) -> None:
+        node = self.node(lambda state: [1])
+        self.assertEqual(node.look(), [1])
+        self.assertIn("left its state as it was", node.warnings[0])

@@ -1,0 +1,238 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+var drop = state.Source{Kind: state.SourceFiles, What: []string{"/drop/*"}, Every: 1000}
+
+// triggerRig has the sessions S1 and S2, which declare the trigger m/flow.
+type triggerRig struct {
+	*rig
+	w string
+}
+
+func newTriggerRig(t *testing.T, source state.Source) *triggerRig {
+	r := &triggerRig{rig: newRig(t)}
+	r.w = r.workspace()
+	for _, id := range []string{"S1", "S2"} {
+		r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8, Schema: 2, Provides: state.Tags{"node": {id}},
+			Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Trigger: source.Digest()}}})
+	}
+	r.ok(r.registration("m", "flow", &source))
+	return r
+}
+
+func (r *triggerRig) registration(module, name string, source *state.Source) *RegisterManifests {
+	return &RegisterManifests{Workspace: r.w, Modules: []ModuleManifest{{Module: module, Workflows: []WorkflowDefinition{{Name: name, Definition: fmt.Append(nil, source), Trigger: source}}}}}
+}
+
+func (r *triggerRig) trigger() *state.Trigger { return r.store.View().Trigger(r.w, "m/flow") }
+
+// look is a request of a look that begins now.
+func (r *triggerRig) look(id string, from int, last bool, things ...string) *NoteFound {
+	q := &NoteFound{Session: "S1", Name: "m/flow", Look: id, Version: r.trigger().Version, From: from, Last: last}
+	for _, thing := range things {
+		q.Found = append(q.Found, Found{Argument: state.Value{Data: []byte(`"` + thing + `"`)}, What: "/drop/" + thing})
+	}
+	if last {
+		q.Memory = []state.Memory{{Name: "state", Value: state.Value{Data: []byte(`"` + id + `"`)}}}
+	}
+	return q
+}
+
+// started gives the arguments of all runs of a module, sorted.
+func (r *triggerRig) started(module string) string {
+	var all []string
+	v := r.store.View()
+	for run := range v.RunsByWorkspace(r.w, 0, "") {
+		for _, a := range v.Step(state.StepID{Run: run.ID, Number: 1}).Arguments {
+			if run.Module == module {
+				all = append(all, strings.Trim(string(a.Data), `"`))
+			}
+		}
+	}
+	slices.Sort(all)
+	return strings.Join(all, " ")
+}
+
+func (r *triggerRig) want(runs string) {
+	r.Helper()
+	r.drain()
+	if got := r.started("m"); got != runs {
+		r.Errorf("runs for %q, want %q", got, runs)
+	}
+	if left := slices.Collect(r.store.View().Arrivals(r.trigger())); len(left) > 0 {
+		r.Errorf("%d arrivals are left", len(left))
+	}
+}
+
+func TestRunsAndMemoryAreOneEntry(t *testing.T) {
+	t.Parallel()
+	r := newTriggerRig(t, drop)
+	look := r.look("L1", 0, true, "a", "b")
+	r.ok(look)
+	if got := r.trigger(); r.started("m") != "a b" || len(got.Memory) != 1 || got.Started != 2 {
+		t.Errorf("after one entry: runs for %q, %+v", r.started("m"), got)
+	}
+	if labels := r.store.View().Run(r.trigger().Past[0].Run).Labels; labels["file"] != "a" || labels["trigger"] != "files" {
+		t.Errorf("labels %v", labels)
+	}
+	r.ok(look) // a repeat
+	r.ok(r.look("L2", 0, true, "c"))
+	r.refused(CodeOutdated, look)
+	r.want("a b c")
+}
+
+func TestALookCountsWholeOrNotAtAll(t *testing.T) {
+	t.Parallel()
+	r := newTriggerRig(t, drop)
+	first, rest := r.look("L1", 0, false, "a", "b", "c"), r.look("L1", 3, true, "d")
+	r.ok(first)
+	r.ok(first)
+	if r.started("m") != "" {
+		t.Errorf("runs for %q before the look is whole", r.started("m"))
+	}
+	late := r.look("L3", 0, true, "a")
+	r.ok(r.look("L2", 0, false, "a"))
+	r.refused(CodeOutdated, rest)
+	r.refused(CodeOutdated, r.look("L2", 2, true, "gap"))
+	r.ok(r.look("L2", 1, true, "b"))
+	r.refused(CodeOutdated, late)
+	r.want("a b")
+}
+
+func TestManyArrivalsStartInOrderAndCanBeStopped(t *testing.T) {
+	t.Parallel()
+	r := newTriggerRig(t, drop)
+	const total = 3000
+	for from := 0; from < total; from += 500 {
+		var things []string
+		for i := range 500 {
+			things = append(things, fmt.Sprintf("%04d", from+i))
+		}
+		r.ok(r.look("L1", from, from+500 == total, things...))
+	}
+	r.refused(CodeOutdated, r.look("L2", 0, true, "early"))
+	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow"})
+	before := r.trigger()
+	r.drain()
+	if now := r.trigger(); before.Waiting == 0 || now.Waiting != before.Waiting || int(now.Started)+now.Waiting != total {
+		t.Fatalf("%d waited at the pause, now %+v", before.Waiting, now)
+	}
+	if want := fmt.Sprintf("%04d", before.Started-1); !strings.HasSuffix(r.started("m"), want) {
+		t.Errorf("the last run is not that of %s", want)
+	}
+	runs := r.started("m")
+	r.ok(&ForgetTrigger{Workspace: r.w, Name: "m/flow"})
+	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow", Resume: true})
+	r.want(runs)
+	if r.trigger().Memory != nil {
+		t.Error("it remembers")
+	}
+}
+
+func TestNewCodeKeepsTheMemory(t *testing.T) {
+	t.Parallel()
+	r := newTriggerRig(t, drop)
+	r.ok(r.look("L1", 0, true, "a"))
+	old, other := r.look("L2", 0, true, "b"), drop
+	other.Batch = 10
+	r.ok(r.registration("m", "flow", nil))
+	r.refused(CodeNotFound, &PauseTrigger{Workspace: r.w, Name: "m/flow"})
+	r.ok(r.registration("m", "flow", &other))
+	r.refused(CodeOutdated, old)
+	if got := r.trigger(); !got.Active() || len(got.Memory) != 1 {
+		t.Errorf("%+v", got)
+	}
+	// A client may register any definition, so no node looks for one that its own code does not have.
+	if able, why, _ := Lookers(r.store.View(), r.trigger()); len(able) > 0 || !strings.Contains(why, "other code") {
+		t.Errorf("%d may look: %s", len(able), why)
+	}
+}
+
+func TestPathsOfOneNodeStayThere(t *testing.T) {
+	t.Parallel()
+	for copied, want := range map[bool]string{false: "S2", true: ""} {
+		source := drop
+		source.Node, source.Requires, source.Copy = "S2", map[string][]string{"node": {"S2"}}, copied
+		r := newTriggerRig(t, source)
+		if able, _, _ := Lookers(r.store.View(), r.trigger()); len(able) != 1 || able[0].ID != "S2" {
+			t.Errorf("%d may look", len(able))
+		}
+		r.ok(r.look("L1", 0, true, "a"))
+		if got := strings.Join(r.store.View().Run(r.trigger().Past[0].Run).Requires["node"], ""); got != want {
+			t.Errorf("copied %v: the run requires the node %q", copied, got)
+		}
+		r.ok(&DrainNode{Node: "S2"})
+		if _, why, waits := Lookers(r.store.View(), r.trigger()); !waits {
+			t.Errorf("a drain counts as a failure: %s", why)
+		}
+	}
+}
+
+func TestFollowingRuns(t *testing.T) {
+	t.Parallel()
+	r := newTriggerRig(t, drop)
+	r.ready("S1", r.w)
+	r.ok(r.registration("good", "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}}))
+	r.ok(r.registration("bad", "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}, Failed: true}))
+	submit := func(o state.Options) string {
+		q := submitRun(r.w, r.now)
+		q.Options = o
+		return r.ok(q).ExecutionID
+	}
+	fail := func(id string) {
+		r.ok(&ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "no"}}})
+	}
+
+	root := submit(state.Options{})
+	r.ok(valueOf("S1", r.ok(call("S1", root, 1)).ExecutionID, `"of a task"`))
+	r.ok(valueOf("S1", root, `"1"`))
+	r.ok(valueOf("S1", root, `"1"`))
+	r.ok(&Cancel{Workspace: r.w, Execution: submit(state.Options{})})
+
+	cached := state.Options{Cache: &state.Cache{All: true}}
+	root = submit(cached)
+	submit(cached)
+	r.ok(valueOf("S1", root, `"2"`))
+	submit(cached)
+
+	one := 1
+	root = submit(state.Options{Retries: &state.Retries{Limit: &one}})
+	fail(root)
+	if got := r.started("bad"); got != "" {
+		t.Errorf("before the retry: %s", got)
+	}
+	fail(strings.TrimSuffix(root, "1") + "2")
+
+	r.ok(&PauseTrigger{Workspace: r.w, Name: "good/next"})
+	r.ok(valueOf("S1", submit(state.Options{}), `"paused"`))
+	if got := r.started("good"); got != "1 2 2 2" {
+		t.Errorf("after successes: %s", got)
+	}
+	if got, want := r.started("bad"), `{"items":["run","`+state.RunOf(root)+`","workflow","m/flow","error","E: no"],"type":"dict"}`; got != want {
+		t.Errorf("after failures: %s, want %s", got, want)
+	}
+	r.refused(CodeBadRequest, r.registration("m", "flow", &state.Source{Kind: state.SourceFinished, What: []string{"bad/next"}}))
+}
+
+func TestATriggerInTroubleIsAnAlert(t *testing.T) {
+	t.Parallel()
+	r := newTriggerRig(t, drop)
+	r.ok(&PutAlert{Workspace: r.w, Name: "ops", On: []string{AlertMissed}, To: []byte("to")})
+	r.ok(&NoteTrouble{Workspace: r.w, Name: "m/flow", Trouble: "the folder is gone"})
+	for range 2 {
+		r.now += 60_000
+		r.ok(&LookForAlerts{})
+	}
+	notices := slices.Collect(r.store.View().Notices())
+	if len(notices) != 1 || !strings.Contains(string(notices[0].Content), "trigger m/flow cannot look: the folder is gone") {
+		t.Errorf("%d notices", len(notices))
+	}
+}
