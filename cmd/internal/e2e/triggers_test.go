@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"net"
 	"net/http"
@@ -96,6 +97,7 @@ with sqlite3.connect(sys.argv[1]) as db:
 		return ""
 	})
 
+	known := map[string]string{} // results, by run
 	results := func(want ...string) {
 		t.Helper()
 		slices.Sort(want)
@@ -106,11 +108,14 @@ with sqlite3.connect(sys.argv[1]) as db:
 			}
 			var got []string
 			for _, run := range list.Value.Runs {
-				out, _ := m.coflux(n, "runs", "result", run.RunID)
-				got = append(got, regexp.MustCompile(`run R\w+ failed: (\w+).*`).ReplaceAllString(run.Target+" "+strings.Join(strings.Fields(out), " "), "$1"))
+				if run.Status == "completed" && known[run.RunID] == "" {
+					known[run.RunID] = strings.Join(strings.Fields(n.cli("runs", "result", run.RunID).stdout), " ")
+				}
+				said := cmp.Or(known[run.RunID], run.Status)
+				got = append(got, run.Target+" "+regexp.MustCompile(`^"run R\w+ failed: (\w+).*`).ReplaceAllString(said, "$1"))
 			}
 			if slices.Sort(got); !slices.Equal(got, want) {
-				return fmt.Sprintf("results %q, want %q\n%s", got, want, coflux("triggers"))
+				return fmt.Sprintf("results %q, want %q", got, want)
 			}
 			return ""
 		})
@@ -121,7 +126,7 @@ with sqlite3.connect(sys.argv[1]) as db:
 	for _, key := range []string{"mon/a.json", "mon/b.json", "tue/c.json", "mon/_SUCCESS"} {
 		put(key)
 	}
-	want := []string{"load 2", `report "2 rows were loaded"`, "load ", `complain "UnicodeDecodeError`, `merge ["a.json", "b.json"]`, `confirm "thanks, Ada"`,
+	want := []string{"load 2", `report "2 rows were loaded"`, "load failed", "complain UnicodeDecodeError", `merge ["a.json", "b.json"]`, `confirm "thanks, Ada"`,
 		`book "bill.pdf has 5 bytes"`, "reprice 1"}
 	results(want...)
 
