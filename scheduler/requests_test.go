@@ -121,7 +121,7 @@ func samples() []Request {
 		&ChangeWebhook{RequestID: "q", Workspace: "W", Name: "n", Terms: &state.WebhookTerms{Module: "m", Target: "t"}, Sealed: []byte{1}, Paused: new(false)},
 		&RemoveWebhook{RequestID: "q", Workspace: "W", Name: "n"},
 		&CallWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Ping: true, Module: "m", Target: "t", Arguments: []state.Value{{Data: []byte("1")}}},
-		&NoteRefusal{Webhook: "H", Why: "why"},
+		&NoteRefusal{Webhook: "H", Why: "why", Proven: true},
 		&KeepUpload{Workspace: "w", BlobKey: "l", Entry: state.AssetEntry{Path: "a.csv", BlobKey: "b", Size: 1, Metadata: []byte("{}")}},
 	}
 }

@@ -12,8 +12,8 @@ import (
 const (
 	// DeliveryWindow is how long a webhook recognises a delivery, milliseconds. GitHub can repeat those of the last three days.
 	DeliveryWindow = 3 * 24 * 60 * 60 * 1000
-	// RefusalPause is the least time between two refusals that a webhook notes, milliseconds, so that strangers cannot fill the log.
-	RefusalPause = 1000
+	// refusalPause is the least time between two refusals of strangers that a webhook notes, milliseconds, so that they cannot fill the log.
+	refusalPause = 1000
 	// rateWindow is the minute in which a webhook counts its runs.
 	rateWindow = 60_000
 
@@ -229,10 +229,16 @@ func WebhookCloses(h *state.Webhook, now int64) error {
 type NoteRefusal struct {
 	Webhook string // its id
 	Why     string
+	Proven  bool // the sender knows the secret
+}
+
+// IsNews tells whether the refusal is noted: after a pause, or at once if a known sender meets something else than the last time.
+func (r *NoteRefusal) IsNews(h *state.Webhook, now int64) bool {
+	return now >= h.RefusedAt+refusalPause || r.Proven && (r.Why != h.Refusal || h.UsedAt > h.RefusedAt)
 }
 
 func (r *NoteRefusal) decide(d *decision) (Answer, error) {
-	if old := d.WebhookAt(r.Webhook); old != nil && d.now >= old.RefusedAt+RefusalPause {
+	if old := d.WebhookAt(r.Webhook); old != nil && r.IsNews(old, d.now) {
 		h := *old
 		h.RefusedAt, h.Refusal = d.now, r.Why
 		d.Put(&h)

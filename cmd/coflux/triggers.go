@@ -62,7 +62,7 @@ func (o *triggersListOptions) run(ctx context.Context, a *app, _ []string) error
 	}
 	if len(doc.Value) == 0 {
 		fmt.Fprintln(a.stdout, "No triggers found.")
-		return nil
+		return a.webhooksBelow(ctx, c, workspace)
 	}
 	rows := [][]string{{"Name", "Watches", "Looked", "Runs", "Latest run", "State"}}
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
@@ -76,7 +76,10 @@ func (o *triggersListOptions) run(ctx context.Context, a *app, _ []string) error
 		}
 		rows = append(rows, []string{name, t.Watches, looked, strconv.FormatInt(t.Started, 10), latest, triggerState(t)})
 	}
-	return a.table(rows)
+	if err := a.table(rows); err != nil {
+		return err
+	}
+	return a.webhooksBelow(ctx, c, workspace)
 }
 
 // triggerState says in a few words what a trigger does now.

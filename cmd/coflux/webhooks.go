@@ -198,6 +198,16 @@ func (o *webhooksListOptions) run(ctx context.Context, a *app, _ []string) error
 	return a.table(webhookRows(c, doc.Value, a.only != ""))
 }
 
+// webhooksBelow adds the webhooks, if there are any, to the list of the triggers.
+func (a *app) webhooksBelow(ctx context.Context, c *client.Client, workspace string) error {
+	doc, err := c.Webhooks(ctx, workspace)
+	if err != nil || len(doc.Value) == 0 {
+		return err
+	}
+	fmt.Fprintln(a.stdout)
+	return a.table(webhookRows(c, doc.Value, false))
+}
+
 // webhookRows are the rows of a table. All details are for a single webhook.
 func webhookRows(c *client.Client, all []client.Webhook, details bool) [][]string {
 	rows := [][]string{{"Webhook", "Workflow", "State", "Last call", "Path"}}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/brief"
 	"github.com/coflux-mesh/coflux/node/render"
 	"github.com/coflux-mesh/coflux/node/schema"
 	"github.com/coflux-mesh/coflux/node/webhook"
@@ -38,41 +39,40 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	noteOf(r).about("workspaceId", h.Workspace)
 	noteOf(r).about("name", h.Name)
 	now := max(reading.View.Time(), time.Now().UnixMilli())
-	answer, err := s.deliver(w, r, reading.View, h, now)
-	if err == nil {
-		return s.answerCall(w, r, h, answer)
+	body := bodyOfCall(w, r, h)
+	err = s.prove(r, h, body)
+	proven := err == nil
+	if proven {
+		noteOf(r).by(scheduler.Principal{Name: scheduler.WebhookCreator(h.Name)})
+		var answer scheduler.Answer
+		if answer, err = s.deliver(w, r, reading.View, h, now, body); err == nil {
+			return s.answerCall(w, r, h, answer)
+		}
 	}
-	if after, ok := asError(err).Details.(map[string]string); ok && after["retryAfter"] != "" {
+	e := asError(err)
+	if after, ok := e.Details.(map[string]string); ok && after["retryAfter"] != "" {
 		w.Header().Set("Retry-After", after["retryAfter"])
 	}
-	undecided := isForOthers(err) || asError(err).Code == CodeNoQuorum // which is no refusal
-	if !undecided && now >= h.RefusedAt+scheduler.RefusalPause {
-		s.noteRefusal(r.Context(), h, asError(err))
+	undecided := isForOthers(err) || e.Code == CodeNoQuorum // which is no refusal
+	if note := (&scheduler.NoteRefusal{Webhook: h.ID, Why: brief.Middle(e.Message, maxRefusal), Proven: proven}); !undecided && note.IsNews(h, now) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTime)
+		defer cancel()
+		if _, err := s.State.Decide(ctx, note); err != nil {
+			s.Logger.Warn("the refusal by a webhook could not be noted", "webhook", h.Name, "refusal", e.Code, "error", err)
+		}
 	}
 	return err
 }
 
-// noteRefusal keeps the reason for people. The sender hears it in any case.
-func (s *Server) noteRefusal(ctx context.Context, h *state.Webhook, e *Error) {
-	const most = 300
-	why := e.Message
-	if len(why) > most {
-		why = strings.ToValidUTF8(why[:most], "") + "..."
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTime)
-	defer cancel()
-	if _, err := s.State.Decide(ctx, &scheduler.NoteRefusal{Webhook: h.ID, Why: why}); err != nil {
-		s.Logger.Warn("the refusal by a webhook could not be noted", "webhook", h.Name, "refusal", e.Code, "error", err)
-	}
-}
+// maxRefusal is how many characters of a refusal a webhook keeps.
+const maxRefusal = 300
 
-// deliver checks a request, and has the leader decide on it.
-func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, h *state.Webhook, now int64) (scheduler.Answer, error) {
-	data, err := s.provenBody(w, r, h)
+// deliver checks the request of a known sender, and has the leader decide on it.
+func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, h *state.Webhook, now int64, body func() ([]byte, error)) (scheduler.Answer, error) {
+	data, err := body()
 	if err != nil {
 		return scheduler.Answer{}, err
 	}
-	noteOf(r).by(scheduler.Principal{Name: scheduler.WebhookCreator(h.Name)})
 	q := &scheduler.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: webhook.Delivery(r.Header), Ping: webhook.IsPing(r.Header), Module: h.Terms.Module, Target: h.Terms.Target}
 	// A delivery that is about to be forgotten gets its arguments, in case it is new to the leader.
 	if !q.Ping && scheduler.Delivered(v, h, q.Delivery, now+scheduler.RequestWindow) == "" {
@@ -86,13 +86,9 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 	return s.decideOnce(w, r, q, &q.RequestID)
 }
 
-// provenBody reads the body of a request whose sender knows the secret.
-func (s *Server) provenBody(w http.ResponseWriter, r *http.Request, h *state.Webhook) ([]byte, error) {
-	secret, err := s.Secrets.Open(h.Workspace, sealedAs(h.Name), h.Sealed)
-	if err != nil {
-		return nil, lockedWebhook()
-	}
-	body := sync.OnceValues(func() ([]byte, error) {
+// bodyOfCall gives a function that reads the body when it is first needed, so that most strangers cost no memory.
+func bodyOfCall(w http.ResponseWriter, r *http.Request, h *state.Webhook) func() ([]byte, error) {
+	return sync.OnceValues(func() ([]byte, error) {
 		control := http.NewResponseController(w)
 		_ = control.SetReadDeadline(time.Now().Add(replyTime))
 		data, err := io.ReadAll(http.MaxBytesReader(w, r.Body, h.Terms.MaxSize))
@@ -109,13 +105,18 @@ func (s *Server) provenBody(w http.ResponseWriter, r *http.Request, h *state.Web
 		r.Body = io.NopCloser(bytes.NewReader(data)) // for passOn
 		return data, nil
 	})
-	switch err := webhook.Prove(r, secret, time.Now(), body); {
-	case errors.As(err, new(*Error)):
-		return nil, err
-	case err != nil:
-		return nil, &Error{Code: scheduler.CodeUnauthorized, Message: err.Error(), Hint: "give the sender the secret of the webhook; 'coflux webhooks renew' makes a new one"}
+}
+
+// prove refuses a sender that does not know the secret.
+func (s *Server) prove(r *http.Request, h *state.Webhook, body func() ([]byte, error)) error {
+	secret, err := s.Secrets.Open(h.Workspace, sealedAs(h.Name), h.Sealed)
+	if err != nil {
+		return lockedWebhook()
 	}
-	return body()
+	if err = webhook.Prove(r, secret, time.Now(), body); err == nil || errors.As(err, new(*Error)) {
+		return err
+	}
+	return &Error{Code: scheduler.CodeUnauthorized, Message: err.Error(), Hint: "give the sender the secret of the webhook; 'coflux webhooks renew' makes a new one"}
 }
 
 // hookArguments makes the arguments of a run, which are checked like those of any submission.

@@ -235,6 +235,9 @@ func TestWebhookSecrets(t *testing.T) {
 			t.Errorf("%d entries, and %+v", got, h.listed())
 		}
 		h.Secret = renewed.Secret
+		if h.says(h.call(`{}`), 400, "missing"); !strings.Contains(*h.listed().Refusal, "missing") {
+			t.Errorf("strangers hide why the sender is refused: %s", *h.listed().Refusal)
+		}
 		_, late := twoNodes(h.memory, h.s)
 		h.says(ask(late, "POST", h.Path, "item=1", "Authorization", "Bearer "+h.Secret, "Content-Type", "application/x-www-form-urlencoded"), 202, "runId")
 		h.says(ask(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 405, "POST")

@@ -54,12 +54,12 @@ func (m *mesh) sendForm(address, form string, status int, header ...string) (ans
 func TestWebhooks(t *testing.T) {
 	slow(t)
 	t.Parallel()
-	page, err := os.ReadFile("../../../node/docs/webhooks.md")
+	manual, err := os.ReadFile("../../../node/docs/webhooks.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := newMesh(t)
-	for _, block := range regexp.MustCompile("(?s)```python (\\w+)[^\n]*\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+	for _, block := range regexp.MustCompile("(?s)```python (\\w+)[^\n]*\n(.*?)```").FindAllStringSubmatch(string(manual), -1) {
 		m.write(block[1]+".py", block[2])
 	}
 	for range 3 {
@@ -78,6 +78,7 @@ func TestWebhooks(t *testing.T) {
 	renewed := document[madeWebhook](other, "webhooks", "renew", "orders")
 	m.sendForm(orders.AddressWithSecret, "item=tea", 401)
 	other.said(`orders +kiosk/order +active .* refused: the secret in the address is wrong`, "webhooks", "list")
+	other.said(`orders +kiosk/order`, "triggers")
 	other.said("Paused webhook 'orders'", "webhooks", "pause", "orders")
 	m.sendForm(renewed.AddressWithSecret, "item=tea", 409)
 	other.said("Resumed", "webhooks", "resume", "orders")
@@ -101,6 +102,17 @@ func TestWebhooks(t *testing.T) {
 	other.said("Removed", "webhooks", "remove", "pushes")
 	m.sendForm("http://"+other.host()+pushes.Path, form, 404, signed...)
 	other.said("webhook orders", "audit")
+	t.Run("page", func(t *testing.T) {
+		page := openTab(t, proxy.URL+"/flows/")
+		page.shows("Runs")
+		page.eval(`location.hash = "#/triggers"`)
+		page.shows("kiosk/order", "the body has more than the 1024 bytes")
+		for _, text := range []string{"orders", "New secret", "Replace the secret"} {
+			page.is("true", `(() => { const b = [...document.querySelectorAll("section button")].find((b) => b.innerText === "`+text+`"); b?.click(); return Boolean(b); })()`)
+		}
+		page.shows(orders.Address, "whsec_")
+		m.sendForm(orders.Address, "item=tea", 200, "X-Gitlab-Token", page.eval(`document.querySelector("section [role=status] pre").textContent`))
+	})
 
 	_ = filepath.WalkDir(m.dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() || entry.Name() == "secret.txt" {

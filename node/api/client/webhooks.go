@@ -22,7 +22,7 @@ type Webhook struct {
 	Outcome   *string           `json:"outcome"`   // of that request: started, repeated or pinged
 	RunID     *string           `json:"runId"`     // the latest run that it has started
 	Status    *string           `json:"status"`    // of that run, null once it is archived
-	RefusedAt *int64            `json:"refusedAt"` // when it last refused a request. At most one refusal a second is noted
+	RefusedAt *int64            `json:"refusedAt"` // when it last refused a request. Of senders without the secret, one a second is noted
 	Refusal   *string           `json:"refusal"`   // why
 	Trouble   *string           `json:"trouble"`   // why it cannot start any run, null if it can
 }

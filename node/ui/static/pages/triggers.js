@@ -7,6 +7,7 @@ import { useLack } from "../rights.js";
 import { href } from "../router.js";
 import { ago, clock, count, duration, visible } from "../text.js";
 import { html, useState } from "../view.js";
+import { Webhooks } from "./webhooks.js";
 
 const SHOWN = 200; // triggers; the filter finds the others
 
@@ -23,6 +24,7 @@ export function Triggers({ workspace, query }) {
     ${value && all.length === 0 && html`<p>No workflow has a trigger. This starts one for each new file: <code>@workflow(on=new_files("/drop/*.csv"))</code>. <a href="docs/triggers">More about triggers</a></p>`}
     <div class="flows" role="list">${rows.slice(0, SHOWN).map(([name, t]) => html`<${Trigger} key=${name} workspace=${workspace} name=${name} trigger=${t} opened=${query.name === name} done=${refresh} />`)}</div>
     ${rows.length > SHOWN && html`<p class="quiet">${count(rows.length - SHOWN, "more trigger")}: use the filter to find them.</p>`}
+    <${Webhooks} workspace=${workspace} />
   </div>`;
 }
 
