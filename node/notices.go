@@ -13,6 +13,13 @@ import (
 
 // tellAlert delivers a notice to the address of its alert.
 func (n *Node) tellAlert(ctx context.Context, notice *state.Notice) error {
+	if notice.Alert == scheduler.DeskAlert {
+		server, err := api.MailServer(n.store.View(), n.keys.Vault, notice.Workspace)
+		if err != nil {
+			return err
+		}
+		return server.TellDesk(ctx, notice.ID, notice.CreatedAt, notice.Content)
+	}
 	a := n.store.View().Alert(notice.Workspace, notice.Alert)
 	if a == nil {
 		return nil // it was deleted meanwhile

@@ -52,6 +52,7 @@ type Target struct {
 	Needs       map[string]float64  `json:"needs,omitempty"` // resources of its node that each execution has for itself
 	IsStub      bool                `json:"is_stub,omitempty"`
 	Instruction string              `json:"instruction,omitempty"`
+	Share       []string            `json:"share,omitempty"`    // the groups that may start it at the desk
 	Schedule    json.RawMessage     `json:"schedule,omitempty"` // as node/api reads it
 	Watch       json.RawMessage     `json:"watch,omitempty"`    // the same
 	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // the same

@@ -26,10 +26,10 @@ const (
 // roles says what each role allows.
 var roles = map[string][]string{
 	RoleRead:    {RoleRead},
-	RoleSubmit:  {RoleRead, RoleSubmit},
-	RoleWorker:  {RoleRead, RoleSubmit, RoleWorker},
-	RoleOperate: {RoleRead, RoleSubmit, RoleOperate},
-	RoleAdmin:   {RoleRead, RoleSubmit, RoleWorker, RoleOperate, RoleAdmin},
+	RoleSubmit:  {RoleRead, RoleSubmit, RoleDesk},
+	RoleWorker:  {RoleRead, RoleSubmit, RoleDesk, RoleWorker},
+	RoleOperate: {RoleRead, RoleSubmit, RoleDesk, RoleOperate},
+	RoleAdmin:   {RoleRead, RoleSubmit, RoleDesk, RoleWorker, RoleOperate, RoleAdmin},
 }
 
 // Everywhere is the pattern of all workspaces.
@@ -46,6 +46,8 @@ type Principal struct {
 	Until int64 `codec:"-"`
 	// Signed says that the mesh recognises the token by its signature alone. It stays there, too.
 	Signed bool `codec:"-"`
+	// Visitor tells the browsers apart in which a link was opened; empty for other tokens.
+	Visitor string `codec:"v,omitempty"`
 	// Name is for people: the name of the token, or for example "anonymous".
 	Name string `codec:"n,omitempty"`
 	Role string `codec:"r"`
@@ -99,7 +101,7 @@ func (p Principal) Creator() string {
 func UserOf(creator string) (user string, ok bool) { return strings.CutPrefix(creator, ofUser) }
 
 // Allows tells whether its role allows what a request needs.
-func (p Principal) Allows(need string) bool { return slices.Contains(roles[p.Role], need) }
+func (p Principal) Allows(need string) bool { return slices.Contains(allowed(p.Role), need) }
 
 // Sees tells whether it is for a workspace of a project.
 func (p Principal) Sees(project, workspace string) bool {
@@ -128,6 +130,14 @@ func validPattern(pattern string) bool {
 func (p Principal) Lacks(need string) error {
 	if p.Allows(need) {
 		return nil
+	}
+	if p.DeskOnly() {
+		e := refuse(CodeForbidden, "%s is for the desk alone", p)
+		e.Hint, e.Details = "open /do/ in a browser", map[string]string{"role": RoleDesk}
+		return e
+	}
+	if need == RoleDesk {
+		need = RoleSubmit // which needs no group
 	}
 	e := refuse(CodeForbidden, "this needs the role %s, and %s has the role %s", need, p, p.Role)
 	e.Hint = "ask an administrator of the mesh for a token with that role: coflux tokens create --role " + need

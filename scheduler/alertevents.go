@@ -45,7 +45,7 @@ func (r *LookForAlerts) decide(d *decision) (Answer, error) {
 			return Answer{}, err
 		}
 	}
-	return Answer{}, nil
+	return Answer{}, d.lookAtDesk()
 }
 
 // lookFor makes a notice if a rule has something to tell. With ending, runs are about to leave the tables, so that nothing can wait for more

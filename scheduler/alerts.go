@@ -237,8 +237,7 @@ const maxEvents = 20
 
 // notice commits what an alert tells before it is sent for the first time (RULES.md 5).
 func (d *decision) notice(a *state.Alert, events []AlertEvent) (id string, err error) {
-	// Ids are in the order of time, so that the oldest notice is sent first.
-	id = d.newID("A"+base36(d.now), 4, func(id string) bool { return d.Notice(id) != nil })
+	id = d.noticeID()
 	content := NoticeContent{ID: id, Alert: a.Name, CreatedAt: d.now, Count: len(events), Events: events[:min(len(events), maxEvents)]}
 	if w := d.Workspace(a.Workspace); w != nil {
 		content.Workspace = w.Name
@@ -249,4 +248,9 @@ func (d *decision) notice(a *state.Alert, events []AlertEvent) (id string, err e
 	}
 	d.Put(&state.Notice{ID: id, Workspace: a.Workspace, Alert: a.Name, CreatedAt: d.now, Content: text})
 	return id, nil
+}
+
+// noticeID makes ids in the order of time, so that the oldest notice is sent first.
+func (d *decision) noticeID() string {
+	return d.newID("A"+base36(d.now), 4, func(id string) bool { return d.Notice(id) != nil })
 }

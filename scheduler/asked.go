@@ -35,7 +35,9 @@ func (p Principal) Now(v *state.View, now int64) (Principal, error) {
 	if t == nil || !t.Valid(now) {
 		return p, Unauthorized(t)
 	}
-	return Holder(t), nil
+	holder := Holder(t)
+	holder.Visitor = p.Visitor
+	return holder, nil
 }
 
 // vouched refuses a principal for which an issuer does not vouch any more.
@@ -159,7 +161,13 @@ func concerns(v *state.View, r Request) (need string, where []place) {
 	case *SubmitRun:
 		return RoleSubmit, of(q.Workspace)
 	case *KeepUpload:
-		return RoleSubmit, of(q.Workspace)
+		return RoleDesk, of(q.Workspace)
+	case *StartAtDesk:
+		return RoleDesk, of(q.Workspace)
+	case *StopAtDesk:
+		return RoleDesk, of(v.WorkspaceOf(q.Run)) // the decision looks whose it is
+	case *WishMail:
+		return RoleDesk, of(v.WorkspaceOf(q.Run))
 	case *Cancel:
 		return RoleSubmit, of(q.Workspace) // an execution of another workspace is refused by the decision
 	case *RerunStep:

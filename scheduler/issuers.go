@@ -26,6 +26,11 @@ func (r *AddIssuer) decide(d *decision) (Answer, error) {
 	if err := r.check(); err != nil {
 		return Answer{}, err
 	}
+	for _, g := range r.Grants {
+		if err := d.allowRole(g.Role); err != nil {
+			return Answer{}, err
+		}
+	}
 	if old := d.IssuerByURL(r.URL); old != nil {
 		if r.made(old) {
 			return Answer{}, nil
@@ -63,8 +68,8 @@ func (r *AddIssuer) check() error {
 		return wrong("grants", "say what the users of the provider may do, with 1 to %d grants", maxGrants)
 	}
 	for _, g := range r.Grants {
-		if roles[g.Role] == nil {
-			return wrong("grants", "there is no role %q: use read, submit, worker, operate or admin", g.Role)
+		if allowed(g.Role) == nil || (Principal{Role: g.Role}).IsLink() {
+			return wrong("grants", noRole, g.Role)
 		}
 		if len(g.Workspaces) == 0 || len(g.Workspaces) > maxPatterns {
 			return wrong("grants", "a grant is for 1 to %d patterns of workspaces", maxPatterns)

@@ -79,6 +79,9 @@ func (r *PackRuns) decide(d *decision) (Answer, error) {
 			return Answer{}, err
 		}
 	}
+	if err := d.lookAtDesk(); err != nil { // while the results are at hand
+		return Answer{}, err
+	}
 	ids := slices.Collect(pack.List())
 	packed := r.packable(d)
 	for _, run := range packed {

@@ -102,6 +102,9 @@ var kinds = []struct {
 	{83, "call_webhook", func() Request { return &CallWebhook{} }},             // webhooks.go
 	{84, "note_refusal", func() Request { return &NoteRefusal{} }},             // webhooks.go
 	{85, "keep_upload", func() Request { return &KeepUpload{} }},               // uploads.go
+	{86, "start_at_desk", func() Request { return &StartAtDesk{} }},            // desk.go
+	{87, "stop_at_desk", func() Request { return &StopAtDesk{} }},              // desk.go
+	{88, "wish_mail", func() Request { return &WishMail{} }},                   // desk.go
 }
 
 // Name of a request, for logs.

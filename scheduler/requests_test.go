@@ -123,6 +123,9 @@ func samples() []Request {
 		&CallWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Ping: true, Module: "m", Target: "t", Arguments: []state.Value{{Data: []byte("1")}}},
 		&NoteRefusal{Webhook: "H", Why: "why", Proven: true},
 		&KeepUpload{Workspace: "w", BlobKey: "l", Entry: state.AssetEntry{Path: "a.csv", BlobKey: "b", Size: 1, Metadata: []byte("{}")}},
+		&StartAtDesk{RequestID: "q", Workspace: "w", Module: "m", Target: "t", Arguments: []state.Value{{Data: []byte("1")}}, Parameters: []string{"a"}},
+		&StopAtDesk{Run: "R"},
+		&WishMail{Run: "R", To: "a@b", Link: "l"},
 	}
 }
 

@@ -44,6 +44,9 @@ func (r *CreateToken) decide(d *decision) (Answer, error) {
 	if err := d.mayGive(r); err != nil {
 		return Answer{}, err
 	}
+	if err := d.allowRole(r.Role); err != nil {
+		return Answer{}, err
+	}
 	if r.Issuer != "" {
 		if d.Issuer(r.Issuer) == nil {
 			return Answer{}, refuse(CodeUnauthorized, "the mesh does not accept logins of this issuer any more")
@@ -68,8 +71,10 @@ func (r *CreateToken) check(now int64) error {
 		return wrong("hash", "a token is given by its SHA-256 in hex")
 	case !tokenName.MatchString(r.Name):
 		return wrong("name", "a token's name has at most 100 characters and no control characters")
-	case roles[r.Role] == nil:
-		return wrong("role", "there is no role %q: use read, submit, worker, operate or admin", r.Role)
+	case allowed(r.Role) == nil:
+		return wrong("role", noRole, r.Role)
+	case Principal{Role: r.Role}.IsLink() && r.ExpiresAt == 0:
+		return wrong("expiresAt", "a link needs an end")
 	case len(r.Workspaces) == 0 || len(r.Workspaces) > maxPatterns:
 		return wrong("workspaces", "a token is for 1 to %d patterns of workspaces", maxPatterns)
 	case r.ExpiresAt != 0 && r.ExpiresAt <= now:
@@ -89,7 +94,7 @@ func (d *decision) mayGive(r *CreateToken) error {
 	if by == nil {
 		return nil
 	}
-	for _, need := range roles[r.Role] {
+	for _, need := range allowed(r.Role) {
 		if err := by.Lacks(need); err != nil {
 			return err
 		}

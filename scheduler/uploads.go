@@ -17,13 +17,14 @@ func (r *KeepUpload) decide(d *decision) (Answer, error) {
 	if _, err := d.workspace(r.Workspace); err != nil {
 		return Answer{}, err
 	}
-	a, err := d.putAsset(r.Workspace, &PersistAsset{Count: 1, Size: r.Entry.Size, BlobKey: r.BlobKey, Entry: &r.Entry})
+	a, err := d.putAsset(r.Workspace, &PersistAsset{Name: r.Entry.Path, Count: 1, Size: r.Entry.Size, BlobKey: r.BlobKey, Entry: &r.Entry})
 	if err != nil {
 		return Answer{}, err
 	}
 	kept := *a
 	kept.UsedAt = d.now + UploadWindow
 	d.Put(&kept)
+	d.Put(&state.Request{Kind: state.RequestUpload, Workspace: r.Workspace, ID: d.owner() + a.ID, ExpiresAt: kept.UsedAt})
 	ref := a.Reference()
 	return Answer{Asset: &ref}, nil
 }

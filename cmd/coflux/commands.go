@@ -239,6 +239,7 @@ func accessCommands() []command {
 		{name: "tokens inspect", args: "TOKEN-ID", short: "Show what a token allows", min: 1, max: 1, make: func() options { return &oneOptions{&tokensListOptions{}} }},
 		{name: "tokens create", short: "Create a token, and show it once", long: tokensHelp, make: func() options { return &tokensCreateOptions{} }},
 		{name: "tokens revoke", args: "TOKEN-ID", short: "End the access that a token gives", min: 1, max: 1, make: func() options { return &tokensRevokeOptions{} }},
+		{name: "links create", args: "MODULE/TARGET", short: "Create a link with which people start one workflow, until a date", long: linksHelp, min: 1, max: 1, make: func() options { return &linksCreateOptions{} }},
 		{name: "issuers list", short: "List the OpenID providers whose users have access", make: func() options { return &issuersListOptions{} }},
 		{name: "issuers add", args: "URL", short: "Give the users of an OpenID provider access", long: issuersHelp, min: 1, max: 1, make: func() options { return &issuersAddOptions{} }},
 		{name: "issuers remove", args: "URL", short: "End the access of all users of a provider", min: 1, max: 1, make: func() options { return &issuersRemoveOptions{} }},

@@ -21,6 +21,7 @@ const tokensHelp = `A token gives a person or a program access to the mesh. Its 
   worker   also run tasks ('coflux worker') and send any Python object: as much as a shell on every node
   operate  as submit, and set secrets and limits, change workspaces, state that a machine is off
   admin    everything, also alerts, tokens, backups and the machines of the mesh
+  desk:GROUP  start the workflows with share="GROUP" at /do/, and see one's own runs there; desk:office,sales is in two groups
 
 It may be confined to workspaces: NAME is one, PREFIX/* are those below a prefix. A new token cannot allow more than yours. The mesh keeps only a
 hash of the token, so it is shown once; give it to programs in COFLUX_TOKEN.`
@@ -85,7 +86,7 @@ type tokensCreateOptions struct {
 
 func (o *tokensCreateOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.name, "name", "", "who or what uses it, for 'coflux tokens list'")
-	f.StringVar(&o.role, "role", "submit", "`ROLE`: read, submit, worker, operate or admin")
+	f.StringVar(&o.role, "role", "submit", "`ROLE`: read, submit, worker, operate, admin or desk:GROUP")
 	f.StringSliceVar(&o.workspaces, "workspaces", nil, "confine it to these `PATTERNS`, with commas between them (default: those of your own token)")
 	f.StringVar(&o.expires, "expires", "", "end its access at `TIME`: in 90d or 12h, or on 2027-01-31 (default: never)")
 }

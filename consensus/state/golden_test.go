@@ -126,6 +126,7 @@ func laterRows() []Row {
 		&Run{ID: "R6", Parent: "R5:2:1", FirstBy: "T1", FirstSchedule: "nightly"},
 		&Served{Workspace: "W2", Module: "m", Target: "t", At: 1, Peaks: []int64{1 << 30, 5}},
 		&Hold{Workspace: "W2", Execution: "R5:1:2", Session: "S8", Expects: 8 << 30},
+		&DeskRun{Owner: "ab", Run: "R1", Workspace: "W1", Module: "m", Target: "t", Parameters: []string{"a"}, CreatedAt: 1, Mail: "a@b", Link: "l", Notice: "A1"},
 	}
 }
 

@@ -15,6 +15,7 @@ func TestEveryTableIsOfRunsOrNot(t *testing.T) {
 	t.Parallel()
 	others := map[Table]bool{TableMeta: true, TableSettings: true, TableWorkspaces: true, TableSessions: true, TableRuns: true, TableRequests: true,
 		TableSweeps: true, TableMembers: true, TableWorkflows: true, TablePacks: true, TableKept: true, TableTallies: true, TableAssets: true, TableSecrets: true, TableTokens: true, TableJoinTokens: true, TableAlerts: true, TableNotices: true,
+		TableDeskRuns:  true,
 		TableWebhooks:  true,
 		TableCalendars: true, TableTriggers: true, TableArrivals: true,
 		TableSchedules: true, TableReleases: true, TableIssuers: true, TableLimits: true, TableHolds: true, TableServed: true, TableDeployments: true, TableStarts: true, TableGates: true, TableDrains: true}

@@ -12,6 +12,8 @@ const (
 	RequestIdempotency RequestKind = "k"
 	// RequestDelivery: the id that its sender gave a request to a webhook, behind the id of that webhook.
 	RequestDelivery RequestKind = "d"
+	// RequestUpload: an owner (scheduler.Principal.Owner) and the asset that it has uploaded to a workspace.
+	RequestUpload RequestKind = "f"
 )
 
 // Request remembers a request from outside until it expires, so that a repeat is answered and not repeated.

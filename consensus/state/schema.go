@@ -46,6 +46,10 @@ var Introduced = Formats{
 	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "put_schedule", Field: "Plan.FreeDay"},
 	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "register_manifests", Field: "Modules.Workflows.Schedule.Calendar"},
 	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "deploy", Field: "Modules.Workflows.Schedule.Calendar"},
+	{Schema: 2, Release: "0.1.0", What: "the desk", Request: "start_at_desk"},
+	{Schema: 2, Release: "0.1.0", What: "the desk", Request: "stop_at_desk"},
+	{Schema: 2, Release: "0.1.0", What: "the desk", Request: "wish_mail"},
+	{Schema: 2, Release: "0.1.0", What: "the desk", Table: TableDeskRuns},
 }
 
 // Format is something that nodes write into the log or send to each other, and that older ones do not understand.

@@ -51,6 +51,7 @@ const (
 	TableArrivals     Table = 41
 	TableCalendars    Table = 44
 	TableWebhooks     Table = 46
+	TableDeskRuns     Table = 48
 )
 
 // spec describes one table: its number, its name, an empty row, and its indexes beside "id", the one by the rows' own keys.
@@ -194,6 +195,10 @@ var specs = []spec{
 	{TableCalendars, "calendars", func() Row { return &Calendar{} }, nil, 0},
 	{TableWebhooks, "webhooks", func() Row { return &Webhook{} }, []index{
 		by("address", func(h *Webhook) (string, bool) { return h.ID, true }),
+	}, 0},
+	{TableDeskRuns, "desk_runs", func() Row { return &DeskRun{} }, []index{
+		by("created", func(r *DeskRun) (string, bool) { return be8(r.CreatedAt) + r.key(), true }),
+		by("wished", func(r *DeskRun) (string, bool) { return r.key(), r.Wished() }),
 	}, 0},
 }
 

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -21,6 +22,7 @@ var (
 	permOpen     = permission{"none", false}
 	permSuper    = permission{"super", true} // the super token alone
 	permRead     = permission{scheduler.RoleRead, false}
+	permDesk     = permission{scheduler.RoleDesk, false} // the only one that the roles of the desk have
 	permSubmit   = permission{scheduler.RoleSubmit, false}
 	permWorker   = permission{scheduler.RoleWorker, false}
 	permOperate  = permission{scheduler.RoleOperate, false}
@@ -94,6 +96,7 @@ func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err erro
 	case openid.Is(text):
 		return s.vouched(r, text)
 	}
+	text, visitor, _ := strings.Cut(text, visitorMark)
 	token, err := trust.ParseToken(trust.APIPrefix, text)
 	if err != nil {
 		return by, &Error{Code: scheduler.CodeUnauthorized, Message: "the token cannot be used: " + err.Error(), Hint: "copy it again as a whole"}
@@ -123,7 +126,10 @@ func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err erro
 		}
 		return by, scheduler.Unauthorized(row)
 	}
-	return scheduler.Holder(row), nil
+	if by = scheduler.Holder(row); by.IsLink() {
+		by.Visitor = visitor
+	}
+	return by, nil
 }
 
 // whileValid calls end when the token of a principal stops to give access, until ctx ends.

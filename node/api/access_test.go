@@ -24,6 +24,7 @@ import (
 var everywhere = []string{
 	"GET /api/discover", "GET /api/nodes", "GET /topics/workspaces", "GET /api/history", "POST /api/create_token", "GET /topics/tokens",
 	"GET /blobs/{key...}", "HEAD /blobs/{key...}", "PUT /blobs/{key...}", "POST /api/hold_blobs", // a blob belongs to those who know the hash of its content
+	"GET /api/desk", "GET /api/desk/run", "GET /api/desk/file", "POST /api/desk/stop", "POST /api/desk/mail", // of the caller's own runs
 	"GET /api/worker",       // looks at the workspace in the first frame: TestRelayRefuses, TestRequestsNeedTheirWorkspace
 	"GET /topics/calendars", // schedules of all workspaces may name them
 }

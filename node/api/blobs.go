@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"strconv"
 	"time"
@@ -32,6 +33,11 @@ func (s *Server) getBlob(w http.ResponseWriter, r *http.Request) error {
 	if blob.CheckKey(key) != nil {
 		return notFound("blob", key)
 	}
+	return s.sendBlob(w, r, key, nil)
+}
+
+// sendBlob answers with a blob. The headers replace the usual ones.
+func (s *Server) sendBlob(w http.ResponseWriter, r *http.Request, key string, headers http.Header) error {
 	body, size, err := s.Blobs.Open(r.Context(), key)
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTime)) // the search may have used up the time, and its error would be lost
 	if err != nil {
@@ -46,6 +52,7 @@ func (s *Server) getBlob(w http.ResponseWriter, r *http.Request) error {
 		h.Set("Content-Type", "text/html; charset=utf-8")
 		h.Set("Content-Security-Policy", reportPolicy)
 	}
+	maps.Copy(h, headers)
 	w.WriteHeader(http.StatusOK)
 	moving := &movingWriter{w, http.NewResponseController(w)}
 	if n, err := io.Copy(moving, body); err != nil || n != size {

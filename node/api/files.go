@@ -47,7 +47,7 @@ func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 	if kind, _, _ := strings.Cut(mime.TypeByExtension(path.Ext(name)), ";"); kind != "" {
 		entry.Metadata["type"] = kind
 	}
-	list, err := asset.Encode(asset.List{Entries: map[string]asset.Entry{name: entry}})
+	list, err := asset.Encode(asset.List{Name: &name, Entries: map[string]asset.Entry{name: entry}})
 	if err != nil {
 		return err
 	}

@@ -194,7 +194,7 @@ func TestRoutes(t *testing.T) {
 	t.Parallel()
 	seen := map[string]bool{}
 	// Reads with a body, as ids of inputs have a slash, and those of runs are many.
-	asked := map[string]bool{"/api/get_input": true, "/api/await_runs": true, "/api/login": true, "/api/logout": true}
+	asked := map[string]bool{"/api/get_input": true, "/api/await_runs": true, "/api/login": true, "/api/logout": true, "/api/open_link": true}
 	for _, r := range routes {
 		if r.needs.role == "" || r.handle == nil || r.doc == "" || seen[r.method+r.path] {
 			t.Errorf("%s %s is not a whole row of the table", r.method, r.path)

@@ -17,11 +17,17 @@ const sessionTime = 30 * 24 * time.Hour
 func cookieName(mesh trust.Fingerprint) string { return "coflux-" + hex.EncodeToString(mesh[:4]) }
 
 // bearer is the token that a request bears, "" for none: that of the header, or else that with which a browser has logged in. Where no
-// token is needed, what a browser remembers does not count.
+// token is needed, what a browser remembers does not count, unless the request names a link.
 func (s *Server) bearer(r *http.Request) string {
 	if header := r.Header.Get("Authorization"); header != "" {
 		text, _ := strings.CutPrefix(header, "Bearer ")
 		return text
+	}
+	if id := r.URL.Query().Get("link"); id != "" {
+		if cookie, err := r.Cookie(linkCookie(id)); err == nil {
+			return cookie.Value
+		}
+		return ""
 	}
 	if !s.NeedsToken {
 		return ""

@@ -78,6 +78,15 @@ type accepted struct {
 	Required []string            `json:"required"`
 	Others   json.RawMessage     `json:"additionalProperties"`
 	Keys     *accepted           `json:"propertyNames"`
+	// Limits of a number, of the length of a text, and of that of a list.
+	Least       json.Number `json:"minimum"`
+	Most        json.Number `json:"maximum"`
+	Above       json.Number `json:"exclusiveMinimum"`
+	Below       json.Number `json:"exclusiveMaximum"`
+	Shortest    json.Number `json:"minLength"`
+	Longest     json.Number `json:"maxLength"`
+	FewestItems json.Number `json:"minItems"`
+	MostItems   json.Number `json:"maxItems"`
 }
 
 // place is a place in an argument, written as in Python, with what it has to be and what was given.
@@ -139,7 +148,25 @@ func (p place) within(steps []string) (place, bool) {
 	return p, true
 }
 
+// words describes the values, with their limits.
 func (s accepted) words() string {
+	var limits []string
+	for _, l := range []struct {
+		limit json.Number
+		words string
+	}{{s.Least, "at least %s"}, {s.Above, "more than %s"}, {s.Most, "at most %s"}, {s.Below, "less than %s"}, {s.Shortest, "at least %s characters"},
+		{s.Longest, "at most %s characters"}, {s.FewestItems, "at least %s items"}, {s.MostItems, "at most %s items"}} {
+		if l.limit != "" && s.Each == nil {
+			limits = append(limits, fmt.Sprintf(l.words, l.limit))
+		}
+	}
+	if len(limits) == 0 {
+		return s.kind()
+	}
+	return s.kind() + " (" + strings.Join(limits, ", ") + ")"
+}
+
+func (s accepted) kind() string {
 	var parts []string
 	switch {
 	case s.Title != "":

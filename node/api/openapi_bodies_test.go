@@ -527,6 +527,34 @@ type (
 	}
 )
 
+type deskStartBody struct {
+	RequestID   string                     `json:"requestId,omitempty"` // a ULID; a repeat with the same one starts no second run
+	WorkspaceID string                     `json:"workspaceId"`
+	Module      string                     `json:"module"`
+	Target      string                     `json:"target"`
+	Values      map[string]json.RawMessage `json:"values,omitempty"` // the arguments by name. Files have to be the caller's own uploads
+}
+
+type deskRunBody struct {
+	RunID string `json:"runId"`
+}
+
+type deskFileQuery struct {
+	Link  string `json:"link,omitempty"` // what open_link has answered, in a browser; all requests of the desk take it
+	RunID string `json:"runId"`
+	Key   string `json:"key"` // as the document of the run has it
+}
+
+type deskMailBody struct {
+	RunID string `json:"runId"`
+	To    string `json:"to"`           // one mail address
+	At    string `json:"at,omitempty"` // the path below which a proxy has the page, for the link in the mail
+}
+
+type openLinkBody struct {
+	Token string `json:"token"` // what the link has behind its #
+}
+
 type uploadQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	Name        string `json:"name"` // of the file, without a directory

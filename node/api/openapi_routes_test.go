@@ -120,6 +120,16 @@ var chapters = []chapter{
 		{route: "PUT /api/upload_file", query: uploadQuery{}, takes: content("application/octet-stream"), gives: client.File{},
 			more: "The reply is the JSON argument for a parameter that is annotated with File. A file has at most 5 GiB, and is kept for a day unless a run takes it."},
 	}},
+	{"The desk", []exchange{
+		{route: "GET /api/desk", query: readQuery{}, gives: client.Desk{},
+			more: "The roles desk:GROUP and link:MODULE/NAME allow the requests of this chapter and upload_file, and no others. The role submit allows them for all workflows."},
+		{route: "POST /api/desk/start", takes: deskStartBody{}, gives: client.DeskStarted{}},
+		{route: "GET /api/desk/run", query: deskRunBody{}, gives: client.DeskResult{}},
+		{route: "GET /api/desk/file", query: deskFileQuery{}, gives: content("application/octet-stream")},
+		{route: "POST /api/desk/stop", takes: deskRunBody{}},
+		{route: "POST /api/desk/mail", takes: deskMailBody{}, more: "A run has one mail at most."},
+		{route: "POST /api/open_link", takes: openLinkBody{}, gives: client.OpenedLink{}},
+	}},
 	{"Workspaces", []exchange{
 		{route: "GET /topics/workspaces", query: readQuery{}, gives: map[string]client.Workspace{}},
 		{route: "POST /api/create_workspace", takes: createWorkspaceBody{}, gives: idDoc{}},

@@ -24,6 +24,7 @@ var shared = map[string]string{
 	"POST /api/add_issuer": "likewise: TestIssuersOfProjects", "POST /api/remove_issuer": "likewise", "GET /topics/issuers": "likewise",
 	"GET /api/logins": "asked before anybody has logged in", "GET /login/start": "likewise", "GET /login/done": "likewise",
 	"POST /hooks/{webhook}": "its address says of which project it is",
+	"POST /api/open_link":   "tokens belong to the whole mesh",
 	"POST /api/set_history": "the mesh's own settings have no project; with a workspace: TestHistoryOfOtherProjects",
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/asset"
 	"github.com/coflux-mesh/coflux/node/blob"
 	"github.com/coflux-mesh/coflux/node/journal"
+	"github.com/coflux-mesh/coflux/node/notify"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -46,7 +47,11 @@ func (m *memory) furnish(workspace, word string) things {
 	open(session, "n-"+workspace)
 	m.register(w, module, map[string]client.Definition{word + "_flow": {Instruction: ptr(word), Requires: tags, Trigger: json.RawMessage(`{"kind":"function","what":["` + word + `"],"every":1000}`)}})
 
-	root := m.submit(w, module, word+"_flow", text("argument"))
+	argument := text("argument")
+	argument.References = []state.Reference{{Kind: "fragment", Format: "bytes", BlobKey: blob.KeyOf([]byte("content of " + workspace))}}
+	root := m.submit(w, module, word+"_flow", argument)
+	m.give(root.RunID, scheduler.Unlimited("anonymous"))
+	m.must(&scheduler.SetSecret{Workspace: w, Name: notify.DeskSecret, Sealed: m.secrets.Seal(w, notify.DeskSecret, "smtp://localhost/?from=desk@example.com")})
 	execution := root.ExecutionID
 	step := m.must(&scheduler.SubmitStep{Session: session, Parent: execution, Number: 1, Module: module, Target: word + "_task", Type: state.TypeTask, Arguments: []state.Value{text("argument")}}).ExecutionID
 	m.finish(session, step, state.Result{Type: state.ResultError, Error: &state.Error{Type: word, Message: word}})
@@ -123,6 +128,7 @@ var oneOf = map[string]things{
 	"POST /api/create_schedule":  {"cron": "@daily", "name": "new"},
 	"POST /api/delete_calendar":  {"name": "bank"},
 	"POST /api/set_concurrency":  {"limit": 1},
+	"POST /api/desk/mail":        {"to": "ann@example.com"},
 	"POST /api/set_history":      {"keepRuns": 1},
 	"POST /api/add_issuer":       {"audiences": []any{"mesh"}, "keys": json.RawMessage(issuerKey), "url": "https://localhost/new"},
 	"POST /api/set_secret":       {"value": "correct horse"},
@@ -286,6 +292,7 @@ var notAccepted = map[string]string{
 	"GET /api/worker":            "for WebSockets: TestWorkerConnects",
 	"GET /api/audit":             "there is no log",
 	"POST /api/lose_node":        "the node is in contact",
+	"POST /api/open_link":        "it is not the token of a link",
 	"POST /api/rotate_epoch":     "needs the super token",
 	"POST /api/rotate_logs":      "likewise",
 }

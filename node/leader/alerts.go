@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"iter"
 	"slices"
 	"time"
 
@@ -26,11 +27,17 @@ func (l *leader) lookForAlerts(tries map[string]*attempt) {
 	if l.Store.View().Paused() {
 		return
 	}
-	for range l.Store.View().Alerts() {
+	if v := l.Store.View(); some(v.Alerts()) || some(v.WishedDeskRuns()) {
 		_, _ = l.decide(l.ctx, l.seen()) // if it fails, the next look finds the same
-		break
 	}
 	l.deliver(tries)
+}
+
+func some[T any](rows iter.Seq[T]) bool {
+	for range rows {
+		return true
+	}
+	return false
 }
 
 // attempt is how the delivery of a notice stands.

@@ -101,7 +101,7 @@ func registrable(t pyexec.Target) error {
 // definition is a workflow as the interface describes it.
 func definition(t pyexec.Target) client.Definition {
 	w := client.Definition{Parameters: []client.Parameter{}, WaitFor: append([]int{}, t.WaitFor...), Delay: int64(t.Delay), Recurrent: t.Recurrent, Timeout: int64(t.Timeout),
-		Requires: map[string][]string{}, Memo: bytes.Equal(t.Memo, []byte("true")), Instruction: client.OrNil(t.Instruction), Durable: t.Durable, Lease: int64(t.Lease), Priority: t.Priority, Schedule: t.Schedule, Watch: t.Watch, Trigger: t.Trigger}
+		Requires: map[string][]string{}, Memo: bytes.Equal(t.Memo, []byte("true")), Instruction: client.OrNil(t.Instruction), Share: t.Share, Durable: t.Durable, Lease: int64(t.Lease), Priority: t.Priority, Schedule: t.Schedule, Watch: t.Watch, Trigger: t.Trigger}
 	maps.Copy(w.Requires, t.Requires)
 	for _, p := range t.Parameters {
 		w.Parameters = append(w.Parameters, client.Parameter{Name: p.Name, Default: p.Default, Annotation: p.Annotation, Optional: p.Optional, Schema: p.Schema})

@@ -123,27 +123,32 @@ func dialFirst(host string, ports []string) gomail.DialContextFunc {
 	}
 }
 
-// message makes the mail. Its Message-ID is the id of the notice, so that a repeat can be recognised.
+// message makes the mail of an alert.
 func (e envelope) message(n scheduler.NoticeContent) *gomail.Msg {
+	return e.written(n.ID, n.CreatedAt, "[coflux] "+Title(n), strings.Join(lines(n), "\n")+"\n")
+}
+
+// written makes a mail. Its Message-ID is the id of the notice, so that a repeat can be recognised.
+func (e envelope) written(id string, at int64, subject, body string) *gomail.Msg {
 	m := gomail.NewMsg()
 	m.FromMailAddress(e.from)
 	m.ToMailAddress(e.to...)
-	m.SetMessageIDWithValue(n.ID + "@coflux")
-	m.SetDateWithValue(time.UnixMilli(n.CreatedAt))
+	m.SetMessageIDWithValue(id + "@coflux")
+	m.SetDateWithValue(time.UnixMilli(at))
 	// Both keep replies of people who are away from coming back: RFC 3834, and for Exchange [MS-OXCMAIL] 2.1.3.2.20.
 	m.SetGenHeader("Auto-Submitted", "auto-generated")
 	m.SetGenHeader("X-Auto-Response-Suppress", "All")
-	m.Subject("[coflux] " + Title(n))
-	m.SetBodyString(gomail.TypeTextPlain, strings.Join(lines(n), "\n")+"\n")
+	m.Subject(subject)
+	m.SetBodyString(gomail.TypeTextPlain, body)
 	return m
 }
 
-func (a Address) sendMail(ctx context.Context, n scheduler.NoticeContent) error {
+func (a Address) send(ctx context.Context, m *gomail.Msg) error {
 	c, err := mailClient(a.url)
 	if err != nil {
 		return fmt.Errorf("the mail server cannot be used: %w", err)
 	}
-	err = c.DialAndSendWithContext(ctx, a.mail.message(n))
+	err = c.DialAndSendWithContext(ctx, m)
 	var unknown *tls.CertificateVerificationError
 	if errors.As(err, &unknown) {
 		return fmt.Errorf("this machine does not trust the certificate of the mail server %s (add its authority to those of the system): %w", a.url.Host, err)

@@ -117,7 +117,7 @@ func (a Address) Deliver(ctx context.Context, content []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if a.shape == "mail" {
-		return a.sendMail(ctx, notice)
+		return a.send(ctx, a.mail.message(notice))
 	}
 	return a.post(ctx, notice)
 }

@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"io/fs"
 	"net/http"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -33,7 +34,7 @@ type file struct {
 	kind, etag   string
 }
 
-// Handler serves the page at / and its parts beside it, and 404 for anything else. The caller sets the content security policy.
+// Handler serves the page at /, the desk at /do/ and their parts, and 404 for anything else. The caller sets the content security policy.
 func Handler() http.Handler {
 	files := sync.OnceValue(load) // a node whose page is never opened needs none of it
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -43,8 +44,17 @@ func Handler() http.Handler {
 			return
 		}
 		name := strings.TrimPrefix(r.URL.Path, "/")
-		if name == "" {
+		switch workflow, desk := strings.CutPrefix(name, "do/"); {
+		case name == "":
 			name = "index.html"
+		case name == "do":
+			redirect(w, "do/")
+			return
+		case desk && strings.HasSuffix(workflow, "/"):
+			redirect(w, "../"+url.PathEscape(path.Base(workflow)))
+			return
+		case desk && !strings.Contains(workflow, "/"):
+			name = "desk/index.html"
 		}
 		f, ok := files()[name]
 		if !ok {
@@ -67,6 +77,12 @@ func Handler() http.Handler {
 		}
 		_, _ = w.Write([]byte(body)) // a client that has gone
 	})
+}
+
+// redirect keeps the address relative, unlike that of the library: a proxy may have the page below a path.
+func redirect(w http.ResponseWriter, to string) {
+	w.Header().Set("Location", to)
+	w.WriteHeader(http.StatusFound)
 }
 
 func load() map[string]file {
@@ -96,7 +112,7 @@ var later = []string{"static/vendor/dagre.js", "static/vendor/marked.js", "stati
 func preloads(page []byte) ([]byte, error) {
 	var links bytes.Buffer
 	err := fs.WalkDir(static, "static", func(name string, _ fs.DirEntry, err error) error {
-		if path.Ext(name) == ".js" && !slices.Contains(later, name) {
+		if path.Ext(name) == ".js" && !slices.Contains(later, name) && path.Dir(name) != "static/desk" {
 			links.WriteString(`<link rel="modulepreload" href="` + strings.TrimPrefix(name, "static/") + "\">\n")
 		}
 		return err

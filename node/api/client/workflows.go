@@ -32,6 +32,7 @@ type Definition struct {
 	Priority    *int                `json:"priority,omitempty"`
 	Instruction *string             `json:"instruction"`
 	Limits      *Limits             `json:"limits,omitempty"`
+	Share       []string            `json:"share,omitempty"`    // the groups that may start it at the desk
 	Schedule    json.RawMessage     `json:"schedule,omitempty"` // when it starts by itself: the fields of a schedule
 	Watch       json.RawMessage     `json:"watch,omitempty"`    // what alerts look at: lateAfter, deadline, onFailure
 	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // when else it starts by itself: the fields of a Source

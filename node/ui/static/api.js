@@ -33,8 +33,11 @@ export function parse(text) {
 /** How long a reply may take. A node that hangs must not look alive. */
 const PATIENCE = 12_000;
 
-/** Where a path of the node is for the browser: a proxy may have the page below a path of its own. */
-export function at(path) { return path.slice(1); }
+/** Where a path of the node is for the browser: a proxy may have the page below a path of its own, and the desk is one level down. */
+export function at(path) { return (document.getElementById?.("desk") ? "../" : "") + path.slice(1); }
+
+/** That path of its own, or /. */
+export function rootPath() { return new URL(".", import.meta.url).pathname; }
 
 async function request(path, options) {
   let response;
@@ -52,6 +55,7 @@ async function request(path, options) {
   let document = {};
   try { document = JSON.parse(text); } catch { /* no document */ }
   if (response.status === 401) locked.value = true;
+  if (document.details?.role === "desk") location.replace(at("/do/")); // nothing else is for this person
   throw new Refusal(response.status, document);
 }
 

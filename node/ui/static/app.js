@@ -2,7 +2,7 @@
 
 import { locked } from "./connection.js";
 import { Frame } from "./frame.js";
-import { Login } from "./login.js";
+import { Login, returnToDesk } from "./login.js";
 import { Compare } from "./pages/compare.js";
 import { Costs } from "./pages/costs.js";
 import { Days } from "./pages/days.js";
@@ -59,4 +59,4 @@ function App() {
 
 const root = document.getElementById("app");
 root.replaceChildren();
-render(html`<${App} />`, root);
+if (!returnToDesk()) render(html`<${App} />`, root);

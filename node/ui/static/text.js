@@ -69,7 +69,7 @@ export function bytes(n) {
   const units = ["bytes", "KiB", "MiB", "GiB", "TiB"];
   let i = 0;
   for (; n >= 1024 && i < units.length - 1; i++) n /= 1024;
-  return `${i ? n.toFixed(1) : n} ${units[i]}`;
+  return `${i ? n.toFixed(1) : n} ${n === 1 && i === 0 ? "byte" : units[i]}`;
 }
 
 /** A number with its noun: "1 step", "10,000 steps". */

@@ -14,6 +14,7 @@ import types
 import typing
 from typing import Any
 
+from coflux import _notes
 from coflux._annotations import _evaluated, _raw
 from coflux._parameters import _OTHERS, _REST, Parameters, unwrapped
 
@@ -81,11 +82,10 @@ def schemas(fn: Any) -> dict[str, _Schema]:
 def _schema(annotation: Any) -> _Schema:
     """An empty schema accepts everything."""
     origin, parts = typing.get_origin(annotation), typing.get_args(annotation)
-    if origin is typing.Annotated and _schema(parts[0]) == _KINDS["coflux._files.File"]:
-        endings = sys.modules["coflux._files"].endings(parts[1:])
-        return {**_schema(parts[0]), "endings": endings} if endings else _schema(parts[0])
-    if origin is typing.Annotated or isinstance(annotation, typing.NewType):
-        return _schema(parts[0] if parts else annotation.__supertype__)
+    if origin is typing.Annotated:
+        return _annotated(_schema(parts[0]), parts[1:])
+    if isinstance(annotation, typing.NewType):
+        return _schema(annotation.__supertype__)
     if origin in (typing.Union, types.UnionType):
         return _any_of([_schema(part) for part in parts])
     if origin is typing.Literal:
@@ -107,6 +107,15 @@ def _schema(annotation: Any) -> _Schema:
     if origin is None and isinstance(annotation, type):
         return _class(annotation)
     return {}
+
+
+def _annotated(schema: _Schema, notes: tuple[Any, ...]) -> _Schema:
+    """Models and dataclasses check their own fields, so only the notes of parameters count."""
+    if _within or not schema or [*schema] == ["properties"]:
+        return schema
+    if schema == _KINDS["coflux._files.File"] and (endings := sys.modules["coflux._files"].endings(notes)):
+        schema = {**schema, "endings": endings}
+    return {**schema, **_notes.keywords(schema, notes)}
 
 
 def _any_of(schemas: list[_Schema]) -> _Schema:
@@ -191,4 +200,5 @@ def _enum(kind: type[enum.Enum]) -> _Schema:
     if issubclass(kind, enum.Flag) or kind._missing_.__func__ is not enum.Enum._missing_.__func__:  # type: ignore[attr-defined]
         return {}  # other values may become members too
     accepted: list[Any] = [member.value for member in kind if type(member.value) in (bool, int, float, str)]
-    return {"enum": accepted + [name for name in kind.__members__ if name not in accepted]}
+    choices = [member.value if type(member.value) is str else member.name for member in kind]  # for people: each member once
+    return {"enum": accepted + [name for name in kind.__members__ if name not in accepted], "choices": choices}

@@ -55,7 +55,7 @@ def send(mesh: Mesh, workspace: str, value: object, source: str) -> list[str]:
 
 def _upload_file(mesh: Mesh, workspace: str, path: pathlib.Path) -> Asset:
     query = urllib.parse.urlencode({"workspaceId": workspace, "name": path.name}, errors="surrogateescape")
-    return Asset(mesh.ask("PUT", f"/api/upload_file?{query}", file=str(path))["asset"], AssetMetadata(None, 1, path.stat().st_size))
+    return Asset(mesh.ask("PUT", f"/api/upload_file?{query}", file=str(path))["asset"], AssetMetadata(path.name, 1, path.stat().st_size))
 
 
 def names_path(value: object) -> bool:

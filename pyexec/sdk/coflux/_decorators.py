@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from coflux import _limits, _schedules
+from coflux import _limits, _schedules, _sharing
 from coflux._options import calls_of, milliseconds, secret_names
 from coflux._target import Target
 
@@ -178,6 +178,7 @@ def workflow(
     late_after: Duration | None = None,
     deadline: Duration | None = None,
     on_failure: str | None = None,
+    share: Names = (),
     reuse_process: bool | int = False,
 ) -> Decorator:
     """Makes a function a workflow: something that can be started from outside.
@@ -222,6 +223,7 @@ def workflow(
     deadline: how long after its planned time a run has to have finished. If it has not, alerts for 'not-finished' say so.
     on_failure: the workflow that is run when a run has failed for good: its name, or "module/name". Its argument is the notice that alerts send,
         a dict.
+    share: the groups of people who may start the workflow at the desk. A token with the role desk:office is in the group "office".
     reuse_process: run call after call in the same process, as for a task.
     """
     if memo is not None and not isinstance(memo, bool):
@@ -232,7 +234,7 @@ def workflow(
     )  # fmt: skip
     plan = _schedules.parse(schedule, every, timezone, overlap, catch_up, jitter, calendar=calendar, free_day=free_day)
     watched = (late_after, deadline, on_failure)
-    decorator = _decorator("workflow", name, None, options, limits, linger, secrets, plan, (concurrency, rate), watched, needs, reuse_process)
+    decorator = _decorator("workflow", name, None, options, limits, linger, secrets, plan, (concurrency, rate), watched, needs, reuse_process, share)
     if on is None:
         return decorator
     from coflux import _triggers
@@ -299,7 +301,9 @@ def _decorator(
     watched: tuple[object, object, object] = (None, None, None),
     needs: Needs | None = None,
     reuse: bool | int = False,
+    share: Names = (),
 ) -> Decorator:
+    groups = _sharing.groups(share)
     calls = calls_of(reuse)
     bounds, resources = _limits.parse(limits), _limits.resources(needs)
     if "memory" in resources:
@@ -310,7 +314,7 @@ def _decorator(
     def decorate(fn: Any) -> Any:
         target: Target[..., Any] = Target(fn, kind, name, module, options)
         target.limits, target.linger, target.secrets = bounds, seconds, variables
-        target.needs, target.reuse = resources, calls
+        target.needs, target.reuse, target.share = resources, calls, groups
         target.schedule, target.watch = schedule, _schedules.watch(*watched, target.module)
         target.shared = [] if target.refusal else _limits.shared(*shared, target.parameters, target.name)
         return target

@@ -164,6 +164,8 @@ def describe_target(target: _target.Target[..., Any]) -> dict[str, Any]:
         described["trigger"] = target.on.wire(target)
     if target.watch:
         described["watch"] = target.watch
+    if target.share:
+        described["share"] = target.share
     text = inspect.getdoc(target.fn)
     if text:
         described["instruction"] = text[:5000]

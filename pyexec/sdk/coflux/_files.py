@@ -57,7 +57,7 @@ keeper: contextvars.ContextVar[Callable[[pathlib.Path], Asset] | None] = context
 
 
 def _keep(path: pathlib.Path) -> Asset:
-    return asset({path.name: path})
+    return asset({path.name: path}, name=path.name)
 
 
 @contextlib.contextmanager

@@ -49,6 +49,7 @@ class Target(Generic[P, T, C]):
     schedule: dict[str, object] | None  # when it starts by itself
     on: Source | None  # what else starts it
     watch: dict[str, object] | None  # what alerts look at
+    share: list[str]  # the groups that may start it at the desk
     reuse: int  # how many of its calls may follow each other in one process; 0: each has its own
     linger: float | None  # for how many seconds its threads may go on after the result; None: as the node says
     original: Target[P, T] | None  # of one that with_... has made
@@ -77,6 +78,7 @@ class Target(Generic[P, T, C]):
         self.schedule = None
         self.on = None
         self.watch = None
+        self.share = []
         self.linger = None
         self.reuse = 0
         self.options = Options(tuple(self.parameters.kinds)).replaced(**({} if self.refusal else options))

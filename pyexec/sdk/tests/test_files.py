@@ -7,7 +7,7 @@ import unittest
 from pathlib import Path
 from typing import Annotated
 
-from coflux import File, _accepts, _carry, _codec, _conversion, asset
+from coflux import File, _accepts, _carry, _codec, _conversion, _sharing, asset, workflow
 
 CONTENT = b"\xef\xbb\xbfa;b\r\n\xe4;2\r\n"
 
@@ -69,6 +69,20 @@ class Files(unittest.TestCase):
                 _conversion.convert("report", report, [given])
         with self.assertRaisesRegex(FileNotFoundError, "is not a file"):
             self.passed(File(self.directory))
+
+    def test_notes_become_limits_and_help(self):
+        def noted(copies: Annotated[int | None, range(1, 6), "how many"], file: Annotated[File, ".csv", "the export"], free: Annotated[object, "x"]): ...
+
+        schemas = _accepts.schemas(noted)
+        self.assertEqual([schemas["copies"][key] for key in ("minimum", "maximum", "description")], [1, 5, "how many"])
+        self.assertEqual((schemas["file"]["description"], schemas["file"]["endings"]), ("the export", [".csv"]))
+        self.assertNotIn("free", schemas)
+
+    def test_share_names_groups(self):
+        self.assertEqual(_sharing.groups("sales, office"), ["office", "sales"])
+        for wrong, raises in ((True, TypeError), ("front desk", ValueError), ("", ValueError)):
+            with self.assertRaisesRegex(raises, "share"):
+                workflow(share=wrong)
 
     def test_a_client_takes_paths(self):
         schemas = _accepts.schemas(report)

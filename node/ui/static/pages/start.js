@@ -20,11 +20,18 @@ export function Start({ workspace, module, target, like, recurring }) {
   return html`<div class="page">
     <p class="crumbs"><a href=${href("workflows")}>Workflows</a> / ${module}</p>
     <div class="top"><h1>${target}</h1>${latest && html`<${Latest} runs=${latest.runs} />`}<a class="button" href=${href("runs", [], { q: `workflow:${name}` })}>Show its runs</a></div>
+    ${flow?.parameters && html`<${AtDesk} workspace=${workspace} module=${module} target=${target} files=${JSON.stringify(flow.parameters).includes('"title":"a file"')} />`}
     ${problem && html`<p class="problem">${problem}</p>`}
     ${flow?.instruction && html`<p class="prompt quiet">${flow.instruction}</p>`}
     ${flow && !flow.parameters && html`<p>No node serves this workflow now, so it cannot be started.</p>`}
     ${flow?.parameters && before && html`<${Form} key=${like} workspace=${workspace} module=${module} target=${target} parameters=${flow.parameters} before=${before} recurring=${recurring} />`}
   </div>`;
+}
+
+/** Leads to the form for colleagues, which also takes files. */
+function AtDesk({ workspace, module, target, files }) {
+  const name = useLive(topic("workspaces"), 30_000).value?.[workspace]?.name;
+  return name && html`<p><a class="button" href=${`do/${module}.${target}?${new URLSearchParams({ workspace: name })}`}>Open it at the desk</a> ${files && "It takes files, which you can choose there."}</p>`;
 }
 
 /** The arguments of an earlier run, to begin with; null until they are there. */

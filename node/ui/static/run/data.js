@@ -40,7 +40,7 @@ export function Table({ columns, rows, total, width, references }) {
     return value instanceof Exact ? html`<td class="number">${value.text}</td>` : html`<td>${typeof value === "string" ? value : pretty(value, references)}</td>`;
   };
   const cut = [total > rows.length && `${rows.length.toLocaleString("en")} of ${count(total, "row")}`, width > columns.length && `${columns.length} of ${count(width, "column")}`].filter(Boolean);
-  return html`<div class="preview"><table><thead><tr>${columns.map((name) => html`<th>${name}</th>`)}</tr></thead>
+  return html`<div class="preview" tabindex="0"><table><thead><tr>${columns.map((name) => html`<th>${name}</th>`)}</tr></thead>
     <tbody>${rows.map((row) => html`<tr>${row.map(cell)}</tr>`)}</tbody></table></div>
     ${cut.length > 0 && html`<p class="quiet">${cut.join(", ")}</p>`}`;
 }

@@ -13,8 +13,8 @@ const MOST_IMAGE = 20 << 20;
 export const isImage = (path) => IMAGE.test(path) || /\.svg$/i.test(path);
 
 /** The beginning of a file: { text, whole }; text is null if it is none. */
-async function beginning(path, key) {
-  const response = await fetch(`blobs/${key}`);
+async function beginning(path, url) {
+  const response = await fetch(url);
   if (!response.ok) throw new Error(`the node answered with status ${response.status}`);
   const reader = response.body.getReader();
   const parts = [];
@@ -80,14 +80,17 @@ function Cells({ rows: [head, ...rows] }) {
 function Text({ path, text, whole }) {
   const separator = separatorOf(path, text);
   const rows = separator && cells(text, separator);
-  if (rows?.length > 0) return html`<${Cells} rows=${whole || rows.length === ROWS ? rows : rows.slice(0, -1)} />`;
+  if (rows?.length > 0) {
+    const cut = whole && cells(text, separator, ROWS + 1)?.length > ROWS;
+    return html`<${Cells} rows=${whole || rows.length === ROWS ? rows : rows.slice(0, -1)} />${cut && html`<p class="quiet">These are the first ${ROWS} rows.</p>`}`;
+  }
   if (/\.(md|markdown)$/i.test(path) && whole) return html`<${Markdown} text=${text} />`;
   return html`<pre>${/\.(json|ipynb)$/i.test(path) && whole ? indented(text) : text}</pre>`;
 }
 
-/** A file: entry has its blobKey and size. */
+/** A file: entry has its blobKey and size, and a url if it is not read as a blob. */
 export function Preview({ path, entry }) {
-  const { blobKey, size } = entry;
+  const { blobKey, size, url = `blobs/${blobKey}` } = entry;
   const image = IMAGE.test(path) && size <= MOST_IMAGE;
   const report = /\.html?$/i.test(path);
   const [found, setFound] = useState(null);
@@ -95,18 +98,18 @@ export function Preview({ path, entry }) {
     setFound(null);
     if (image || report) return undefined;
     let ended = false;
-    beginning(path, blobKey).catch((error) => ({ problem: error.message })).then((all) => { if (!ended) setFound(all); });
+    beginning(path, url).catch((error) => ({ problem: error.message })).then((all) => { if (!ended) setFound(all); });
     return () => { ended = true; };
   }, [blobKey]);
-  if (image) return html`<div class="preview"><img src=${`blobs/${blobKey}`} alt=${path} /></div>`;
-  if (report) return html`<iframe class="report" title=${path} sandbox="" src=${`blobs/${blobKey}?page`}></iframe><p class="quiet">Its scripts do not run here. Download it to use them.</p>`;
+  if (image) return html`<div class="preview"><img src=${url} alt=${path} /></div>`;
+  if (report) return html`<iframe class="report" title=${path} sandbox="" src=${`${url}${url.includes("?") ? "&" : "?"}page`}></iframe><p class="quiet">Its scripts do not run here. Download it to use them.</p>`;
   if (!found) return html`<div class="preview quiet">Loading…</div>`;
   const { text, whole, problem } = found;
   if (problem) return html`<div class="preview problem">The file cannot be fetched now: ${problem}.</div>`;
   if (text === null) return html`<div class="preview quiet">This file is no text and no image.</div>`;
   // Within <img>, the scripts and links of an SVG do nothing.
   if (/\.svg$/i.test(path) && whole) return html`<div class="preview"><img src=${`data:image/svg+xml,${encodeURIComponent(text)}`} alt=${path} /></div>`;
-  return html`<div class="preview"><${Text} path=${path} text=${text} whole=${whole} />${!whole && html`<p class="quiet">This is the beginning. The file has ${bytes(Number(size))}.</p>`}</div>`;
+  return html`<div class="preview" tabindex="0"><${Text} path=${path} text=${text} whole=${whole} />${!whole && html`<p class="quiet">This is the beginning. The file has ${bytes(Number(size))}.</p>`}</div>`;
 }
 
 const BESIDE = 4;

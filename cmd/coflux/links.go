@@ -1,0 +1,61 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const linksHelp = `Everybody who has the link can start this one workflow at the desk, without a login, and sees only the runs that they have started in
+their browser. The link is a token, so it is shown once. 'coflux tokens list' lists it, and 'coflux tokens revoke' ends it early.
+
+  coflux links create office/monthly_report --expires 2027-01-31 --name "tax adviser"`
+
+// linksCreateOptions create a link to the desk.
+type linksCreateOptions struct{ name, expires string }
+
+func (o *linksCreateOptions) AddFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.name, "name", "", "who gets it, for 'coflux tokens list' and the list of runs")
+	f.StringVar(&o.expires, "expires", "", "end its access at `TIME`: in 14d or 12h, or on 2027-01-31 (required)")
+}
+
+func (o *linksCreateOptions) run(ctx context.Context, a *app, args []string) error {
+	if o.expires == "" {
+		return errors.New("a link needs an end: add --expires 14d, or --expires 2027-01-31")
+	}
+	until, err := futureOf(o.expires, a.now())
+	if err != nil {
+		return fmt.Errorf("--expires: %w", err)
+	}
+	module, target, err := a.workflowOf(ctx, args[0])
+	if err != nil {
+		return err
+	}
+	c, workspace, err := a.ensureWorkspace(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := registered(ctx, c, workspace, module, target); err != nil {
+		return err
+	}
+	text, id, err := c.CreateToken(ctx, client.NewToken{Name: o.name, Role: "link:" + module + "/" + target, Workspaces: []string{a.opts.workspace}, ExpiresAt: until.Unix()})
+	if err != nil {
+		return err
+	}
+	link := c.Node() + "/do/" + url.PathEscape(strings.ReplaceAll(target, "_", "-")) + "#" + text
+	if a.json() {
+		return a.printJSONValue(map[string]string{"id": id, "link": link})
+	}
+	if c.Token == "" {
+		a.say("warning: this mesh asks for no tokens, so everybody who reaches it can do everything, with or without the link")
+	}
+	a.say("This link is shown once. It works until %s, or until: coflux tokens revoke %s", dayText(until.Unix()), id)
+	_, err = fmt.Fprintln(a.stdout, link)
+	return err
+}

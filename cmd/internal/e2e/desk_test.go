@@ -1,0 +1,208 @@
+package e2e
+
+import (
+	"encoding/json"
+	"io"
+	"mime/quotedprintable"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/emersion/go-smtp"
+)
+
+const office = `
+import hashlib, time
+from datetime import date
+from decimal import Decimal
+from pathlib import Path
+from typing import Annotated, Literal
+
+from coflux import File, task, workflow
+
+
+@task()
+def count(file):
+    if not file.read_bytes():
+        raise ValueError(f"{file.name} is empty.")
+    return {"file": file.name, "sum": hashlib.sha256(file.read_bytes()).hexdigest()[:8]}
+
+
+@workflow(share="office")
+def monthly_report(
+    sales: Annotated[File, ".csv", ".xlsx"],
+    month: date,
+    region: Literal["north", "south"] = "north",
+    copies: Annotated[int, range(1, 6)] = 1,
+    discount: Decimal | None = None,
+    more: list[File] = [],
+):
+    """Adds up the sales of a month.
+
+    Args:
+        sales: the export of the shop
+    """
+    rows = [count(file) for file in [sales, *more]]
+    while not (Path(__file__).parent / "go").exists():
+        time.sleep(0.05)
+    Path("note.txt").write_text(f"{month:%B} in the {region}, {discount!r}")
+    return {"rows": rows, "note": File("note.txt"), "same": sales}
+
+
+@workflow()
+def payroll():
+    """Not for the office."""
+`
+
+// postbox is a mail server that hands on what it is sent.
+type postbox chan string
+
+func (p postbox) NewSession(*smtp.Conn) (smtp.Session, error) { return p, nil }
+func (p postbox) Mail(string, *smtp.MailOptions) error        { return nil }
+func (p postbox) Rcpt(string, *smtp.RcptOptions) error        { return nil }
+func (p postbox) Reset()                                      {}
+func (p postbox) Logout() error                               { return nil }
+func (p postbox) Data(r io.Reader) error {
+	text, err := io.ReadAll(quotedprintable.NewReader(r))
+	p <- string(text)
+	return err
+}
+
+// choose gives files to a field, as the dialog of the browser does.
+func (b *tab) choose(field string, files ...string) {
+	b.t.Helper()
+	var found struct{ Result struct{ ObjectID string } }
+	if err := json.Unmarshal(b.call("Runtime.evaluate", map[string]any{"expression": `document.getElementById("field-` + field + `")`}), &found); err != nil {
+		b.t.Fatal(err)
+	}
+	b.call("DOM.setFileInputFiles", map[string]any{"objectId": found.Result.ObjectID, "files": files})
+}
+
+// use types into fields, which are named by their ids, and presses a button or a link.
+func (b *tab) use(button string, fields ...string) {
+	b.t.Helper()
+	for i := 0; i < len(fields); i += 2 {
+		b.eval(`document.getElementById("` + fields[i] + `").value = "` + fields[i+1] + `"`)
+	}
+	b.is("true", `Boolean(window.pressed = [...document.querySelectorAll("button, a")].find((b) => b.innerText === "`+button+`" && b.offsetParent && !b.disabled))`)
+	b.eval(`pressed.click()`)
+}
+
+// usable checks the page as it is on a phone and on a large screen.
+func (b *tab) usable(axe, view string) {
+	b.t.Helper()
+	b.eval(axe + "; 0")
+	for colours, width := range map[string]int{"light": 1200, "dark": 360} {
+		b.look(width, 1200, colours)
+		b.is("true", `document.documentElement.scrollWidth <= innerWidth`)
+		if found := b.eval(`axe.run({ runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "best-practice"] })
+			.then(({ violations }) => violations.map((v) => v.help + ": " + v.nodes[0].html + v.nodes[0].failureSummary).join("\n"))`); found != "" {
+			b.t.Errorf("%s in %s colours: %s", view, colours, found)
+		}
+	}
+	if word := regexp.MustCompile(`(?i)\b(node|mesh|workspace|execution|asset|token|JSON|traceback)`).FindString(b.eval("document.body.innerText")); word != "" {
+		b.t.Errorf("%s speaks of %q", view, word)
+	}
+}
+
+// TestDesk has a colleague and the holder of a link use the desk of a mesh that a proxy has below a path.
+func TestDesk(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	chromium(t)
+	axe := accessibility(t)
+	m := newMesh(t)
+	m.write("office.py", office)
+	n := m.add("--repo", "office", "--behind-proxy", "127.0.0.1", "--new-mesh")
+	m.secured(n.says(`admin token: +(\S+)`))
+	n.client.Base = "http://" + n.host()
+	m.ready()
+	proxy := httptest.NewTLSServer(http.StripPrefix("/flows", &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		r.SetURL(&url.URL{Scheme: "http", Host: n.host()})
+		r.Out.Host = r.In.Host
+	}}))
+	t.Cleanup(proxy.Close)
+	mails := make(postbox, 10)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := smtp.NewServer(mails)
+	go func() { _ = server.Serve(listener) }()
+	t.Cleanup(func() { _ = server.Close() })
+	if err := n.client.SetSecret(t.Context(), m.workspace, "DESK_MAIL", "smtp://"+listener.Addr().String()+"/?from=desk@example.com"); err != nil {
+		t.Fatal(err)
+	}
+	file := func(name, content string) string {
+		path := filepath.Join(m.dir, name)
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	sales, empty := file("Umsätze 2026 #1.csv", "a;b\r\n\xe4;2\r\n"), file("empty.csv", "")
+
+	page := openTab(t, proxy.URL+"/flows/", "--ignore-certificate-errors")
+	page.shows("Log in")
+	page.use("Log in", "token", document[struct{ Token string }](n, "tokens", "create", "--role", "desk:office", "--name", "Ann").Token)
+	page.shows("What would you like to do?", "Adds up the sales")
+	page.is("false", `document.body.innerText.includes("Payroll")`)
+	page.use("Monthly report")
+	page.shows("The export of the shop. Takes .csv, .xlsx.", "A whole number, from 1 to 5.")
+	page.is("/flows/do/monthly-report", "location.pathname")
+	page.choose("sales", file("letter.txt", "x"))
+	page.use("Start")
+	page.shows("This kind of file does not fit", "Fill this in.")
+	page.usable(axe, "form")
+	page.choose("sales", empty)
+	page.use("Start", "field-month", "2026-12-01", "field-copies", "9")
+	page.shows("This has to be a whole number (at least 1, at most 5), not 9.")
+	page.use("Start", "field-copies", "2", "field-discount", "1,10")
+	page.shows("It did not work", "empty.csv is empty.")
+	page.use("Change something and try again")
+	page.choose("sales", sales)
+	page.choose("more", sales, file("b.bin", "b"))
+	page.use("Start")
+	page.shows("Working on it")
+	page.use("Tell me when it is done", "to", "ann@example.com")
+	page.shows("A mail will go to ann@example.com")
+	page.usable(axe, "waiting")
+	m.write("go", "")
+	page.shows("Umsätze 2026 #1.csv\tf575bd89", "December in the north, Decimal('1.10')", "ä\t2")
+	page.usable(axe, "result")
+	var mail string
+	await(t, patience, func() string {
+		if len(mails) == 0 {
+			return "no mail has come"
+		}
+		mail = <-mails
+		return ""
+	})
+	link := regexp.MustCompile(`https://127\S+`).FindString(mail)
+	if !strings.Contains(mail, "Subject: Monthly report is done") || !strings.HasPrefix(link, proxy.URL+"/flows/do/") {
+		t.Fatal(mail)
+	}
+	page.call("Page.navigate", map[string]any{"url": link})
+	page.shows("December in the north")
+
+	given := document[struct{ ID, Link string }](n, "links", "create", "office/payroll", "--expires", "1d")
+	page.call("Page.navigate", map[string]any{"url": strings.Replace(given.Link, "http://"+n.host(), proxy.URL+"/flows", 1)})
+	page.shows("Not for the office.")
+	page.use("Start")
+	page.shows("Done")
+	n.said("revoked", "tokens", "revoke", given.ID)
+	page.use("Back to the form")
+	page.shows("This link does not work")
+	page.call("Page.navigate", map[string]any{"url": proxy.URL + "/flows/do"})
+	page.shows("Ann", "What you have started", "It did not work")
+	page.usable(axe, "list")
+
+	n.said("f575bd89", "submit", "--result", "office/monthly_report", sales, "2026-12-01")
+}

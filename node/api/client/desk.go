@@ -1,0 +1,74 @@
+package client
+
+import "encoding/json"
+
+// Desk is what a person may start at the desk, and has started there.
+type Desk struct {
+	Who       string         `json:"who"` // the name of the person; "" for a link, and without a token
+	Workflows []DeskWorkflow `json:"workflows"`
+	Runs      []DeskRun      `json:"runs"` // the newest first
+}
+
+// DeskWorkflow is what the form of a workflow is made of.
+type DeskWorkflow struct {
+	WorkspaceID string      `json:"workspaceId"`
+	Workspace   string      `json:"workspace"` // its name
+	Module      string      `json:"module"`
+	Target      string      `json:"target"`
+	Help        *string     `json:"help"` // its docstring
+	Parameters  []Parameter `json:"parameters"`
+}
+
+// DeskRun is how a run of the desk stands.
+type DeskRun struct {
+	RunID       string `json:"runId"`
+	WorkspaceID string `json:"workspaceId"`
+	Module      string `json:"module"`
+	Target      string `json:"target"`
+	CreatedAt   int64  `json:"createdAt"` // milliseconds since 1970
+	Status      string `json:"status"`    // queued, running, waiting, completed, failed, cancelled, or gone if its record was removed
+	Arguments   string `json:"arguments"` // in short
+}
+
+// DeskResult is a run of the desk with what went in and what came out.
+type DeskResult struct {
+	DeskRun
+	Given      []DeskValue `json:"given"`
+	Result     *DeskValue  `json:"result"`
+	Problem    string      `json:"problem,omitempty"`    // the message of a ValueError, or of an exception that the workflow's own package defines
+	CanMail    bool        `json:"canMail"`              // whether the workspace has a mail server
+	MailTo     string      `json:"mailTo,omitempty"`     // who is told of the end
+	MailFailed bool        `json:"mailFailed,omitempty"` // the mail could not be delivered yet
+}
+
+// DeskValue is an argument or a result.
+type DeskValue struct {
+	Name       string          `json:"name,omitempty"` // of the parameter
+	Data       json.RawMessage `json:"data"`           // as Python packages it
+	Key        string          `json:"key,omitempty"`  // of the file that has the data, if it is too long for here
+	Size       int64           `json:"size,omitempty"` // of that file, bytes
+	References []DeskFiles     `json:"references"`     // what the data names by {"type":"ref","index":...}
+}
+
+// DeskFiles are the files of an asset; none for what is no file.
+type DeskFiles struct {
+	Files []DeskFile `json:"files"`
+	More  int        `json:"more,omitempty"` // how many are not listed
+}
+
+// DeskFile is a file of a run of the desk.
+type DeskFile struct {
+	Path string `json:"path"`
+	Key  string `json:"key"`
+	Size int64  `json:"size"` // bytes
+}
+
+// DeskStarted names the run that was started.
+type DeskStarted struct {
+	RunID string `json:"runId"`
+}
+
+// OpenedLink is a link that a browser remembers.
+type OpenedLink struct {
+	Link string `json:"link"` // the id of its token, for link=ID in later requests
+}

@@ -1,0 +1,231 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/mail"
+	"net/url"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/notify"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// desk lists what the caller may start, and the runs that it has started here.
+func (s *Server) desk(w http.ResponseWriter, r *http.Request) error {
+	sees, err := s.scope(r)
+	if err != nil {
+		return err
+	}
+	reading, err := s.read(w, r)
+	if err != nil {
+		return err
+	}
+	v := reading.View
+	doc := client.Desk{Workflows: []client.DeskWorkflow{}, Runs: []client.DeskRun{}}
+	if !sees.by.IsLink() {
+		doc.Who = sees.by.Label()
+	}
+	for in := range v.Workspaces(sees.project) {
+		for row := range v.Workflows(in.ID) {
+			if f, ok := sees.offers(v, in.ID, row.Module, row.Name); ok {
+				doc.Workflows = append(doc.Workflows, client.DeskWorkflow{WorkspaceID: in.ID, Workspace: in.Name, Module: row.Module, Target: row.Name,
+					Help: f.Instruction, Parameters: orEmpty(f.Parameters)})
+			}
+		}
+	}
+	for _, row := range scheduler.DeskRunsOf(v, sees.by.Owner()) {
+		if _, err := sees.workspace(v, row.Workspace); err != nil {
+			continue
+		}
+		with, err := s.Archive.Beside(r.Context(), v, row.Run)
+		if err != nil {
+			return err
+		}
+		run, _ := newDeskRun(with, row)
+		doc.Runs = append(doc.Runs, run)
+	}
+	writeJSON(w, http.StatusOK, doc)
+	return nil
+}
+
+// offers gives the definition of a workflow, if the request may start it at the desk.
+func (c scope) offers(v *state.View, workspace, module, target string) (f client.Definition, ok bool) {
+	row := v.Workflow(workspace, module, target)
+	if _, err := c.workspace(v, workspace); err != nil || row == nil || json.Unmarshal(row.Definition, &f) != nil {
+		return f, false
+	}
+	return f, c.by.MayStart(module, target, f.Share)
+}
+
+// startAtDesk starts a run. Unlike a submission, it takes no options, and no arguments but JSON.
+func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request) error {
+	b, err := readBody(w, r)
+	if err != nil {
+		return err
+	}
+	q := &scheduler.StartAtDesk{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName),
+		Module: b.required("module", moduleName, maxName), Target: b.required("target", targetName, maxName)}
+	var values map[string]json.RawMessage
+	b.into("values", &values)
+	named := map[string]argument{}
+	for name, text := range values {
+		named[name] = parseArgument(b, "values."+name, []string{"json", string(text)})
+	}
+	if err := b.err(); err != nil {
+		return err
+	}
+	f, err := s.offered(r, q)
+	if err != nil {
+		return err
+	}
+	arguments, err := bindArguments(q.Target, f.Parameters, nil, named)
+	if err != nil {
+		return err
+	}
+	for i, a := range arguments {
+		v, err := s.store(r.Context(), a)
+		if err != nil {
+			return err
+		}
+		q.Arguments, q.Parameters = append(q.Arguments, v), append(q.Parameters, f.Parameters[i].Name)
+	}
+	answer, err := s.decideOnce(w, r, q, &q.RequestID)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, client.DeskStarted{RunID: answer.RunID})
+	return nil
+}
+
+// offered gives the newest definition of the workflow that is to be started. One that is not shared with the caller does not exist.
+func (s *Server) offered(r *http.Request, q *scheduler.StartAtDesk) (f client.Definition, err error) {
+	sees, err := s.scope(r)
+	if err != nil {
+		return f, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	defer cancel()
+	reading, err := s.State.Read(ctx, false)
+	if err != nil {
+		return f, err
+	}
+	if _, err := sees.workspace(reading.View, q.Workspace); err != nil {
+		return f, err
+	}
+	f, ok := sees.offers(reading.View, q.Workspace, q.Module, q.Target)
+	if !ok {
+		return f, &Error{Code: scheduler.CodeNotFound, Message: "there is no " + q.Target + " that you may start", Hint: "ask the person who gave you the address"}
+	}
+	return f, nil
+}
+
+// ownRun gives a run that the caller has started at the desk. Any other does not exist.
+func (s *Server) ownRun(w http.ResponseWriter, r *http.Request, id string) (*state.View, *state.DeskRun, error) {
+	sees, err := s.scope(r)
+	if err != nil {
+		return nil, nil, err
+	}
+	reading, err := s.read(w, r)
+	if err != nil {
+		return nil, nil, err
+	}
+	v := reading.View
+	row := v.DeskRun(sees.by.Owner(), id)
+	if row == nil {
+		return nil, nil, &Error{Code: scheduler.CodeNotFound, Message: "this is not among the things that you have started here"}
+	}
+	_, err = sees.workspace(v, row.Workspace)
+	return v, row, err
+}
+
+func (s *Server) stopAtDesk(w http.ResponseWriter, r *http.Request) error {
+	b, err := readBody(w, r)
+	if err != nil {
+		return err
+	}
+	q := &scheduler.StopAtDesk{Run: b.required("runId", plainText, maxName)}
+	if err := b.err(); err != nil {
+		return err
+	}
+	if _, _, err := s.ownRun(w, r, q.Run); err != nil {
+		return err
+	}
+	if _, err := s.decideFor(w, r, q); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// wishMail has a mail sent at the end of a run.
+func (s *Server) wishMail(w http.ResponseWriter, r *http.Request) error {
+	b, err := readBody(w, r)
+	if err != nil {
+		return err
+	}
+	q := &scheduler.WishMail{Run: b.required("runId", plainText, maxName)}
+	to, unread := mail.ParseAddress(b.required("to", plainText, maxName))
+	if unread != nil && b.details["to"] == "" {
+		b.wrong("to", "invalid", "this is no mail address: write it like ann@example.com")
+	}
+	at := "/"
+	if b.into("at", &at); len(at) > 200 || !pagePath.MatchString(at) {
+		b.takes("at", "the path of the page, such as /flows/")
+	}
+	if err := b.err(); err != nil {
+		return err
+	}
+	v, row, err := s.ownRun(w, r, q.Run)
+	if err != nil {
+		return err
+	}
+	if _, err := MailServer(v, s.Secrets, row.Workspace); err != nil {
+		return &Error{Code: scheduler.CodeBadRequest, Message: "no mail can be sent from here", Hint: "tell the person who gave you the address: " + err.Error()}
+	}
+	q.To, q.Link = to.Address, s.deskLink(r, at, row)
+	if _, err := s.decideFor(w, r, q); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// deskLink is the address of the page about a run, as the client has called this node. It is "" for a name that the node does not have: a mail of
+// the mesh must not lead to a stranger.
+func (s *Server) deskLink(r *http.Request, at string, row *state.DeskRun) string {
+	link := url.URL{Scheme: "http", Host: s.calledAs(r), Path: at + "do/" + row.Target}
+	if link.Host == "" {
+		return ""
+	}
+	if s.NeedsToken {
+		link.Scheme = "https"
+	}
+	query := url.Values{"run": {row.Run}}
+	if by := PrincipalOf(r.Context()); by.IsLink() {
+		query.Set("link", by.Token)
+	}
+	link.RawQuery = query.Encode()
+	return link.String()
+}
+
+// MailServer is the one through which the desk of a workspace sends.
+func MailServer(v *state.View, secrets Secrets, workspace string) (notify.Address, error) {
+	row := v.InheritedSecret(workspace, notify.DeskSecret)
+	if row == nil {
+		return notify.Address{}, errors.New("the secret " + notify.DeskSecret + " is not set")
+	}
+	text, err := secrets.Open(row.Workspace, row.Name, row.Sealed)
+	if err != nil {
+		return notify.Address{}, fmt.Errorf("the secret %s cannot be read: %w", row.Name, err)
+	}
+	server, err := notify.MailServer(text)
+	if err != nil {
+		return server, fmt.Errorf("the secret %s is wrong: %w", row.Name, err)
+	}
+	return server, nil
+}

@@ -1,0 +1,153 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/blob"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// give makes a run one that a principal has started at the desk.
+func (m *memory) give(id string, to scheduler.Principal) {
+	m.t.Helper()
+	run, scratch := m.store.View().Run(id), m.store.Scratch()
+	if err := scratch.Try(func(tx *state.Tx) error {
+		tx.Put(&state.Setting{Name: state.SettingSchema, Value: int64(state.Introduced.Supports())})
+		tx.Put(&state.DeskRun{Owner: to.Owner(), Run: id, Workspace: run.Workspace, Module: run.Module, Target: run.Target, Parameters: []string{"a"}, CreatedAt: run.CreatedAt})
+		return nil
+	}); err != nil {
+		m.t.Fatal(err)
+	}
+	data, err := scratch.Entry(m.now()).Encode()
+	if err == nil {
+		err = m.store.Apply(data)
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// ofTheDesk are all routes that answer a person of the desk, beside those that need no token, and how they answer one that asks for the things of
+// others. A route that is added here has to show people nothing but what they have started.
+var ofTheDesk = map[string]int{
+	"GET /api/desk": 200, "PUT /api/upload_file": 200,
+	"POST /api/desk/start": 404, "GET /api/desk/run": 404, "GET /api/desk/file": 404, "POST /api/desk/stop": 404, "POST /api/desk/mail": 404,
+}
+
+// TestTheDeskIsAllThatItsPeopleHave asks every route of the table for the things of others, at the leader and through a node that is behind.
+func TestTheDeskIsAllThatItsPeopleHave(t *testing.T) {
+	t.Parallel()
+	for _, to := range routes {
+		name := to.method + " " + to.path
+		if to.needs == permOpen {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				m, open, all := furnished(t, "shop")
+				leader, late := twoNodes(m, open)
+				q := (&asker{route: to, value: all.value}).ask()
+				want, known := ofTheDesk[name]
+				if !known {
+					want = 403
+				}
+				for _, role := range []string{"desk:office", "link:shop.flows/other"} {
+					token, _ := m.token(role, m.now()+time.Hour.Milliseconds(), "*")
+					for _, s := range []*Server{leader, late} {
+						for _, live := range []bool{false, true} {
+							before := m.store.Index()
+							said := listen(s, q, token, live)
+							if !strings.HasPrefix(said, fmt.Sprint(want, " ")) || strings.Contains(strings.ReplaceAll(said, "no shop_flow", ""), "shop") {
+								t.Errorf("%s is answered with %s, want %d and nothing of others", role, said, want)
+							}
+							if want != 200 && m.store.Index() != before {
+								t.Errorf("%s has changed something", role)
+							}
+						}
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestEachSeesOnlyTheirOwnAtTheDesk(t *testing.T) {
+	t.Parallel()
+	m := newMemory(t)
+	open, w := m.server(nil)
+	s, late := twoNodes(m, open)
+	takes := []client.Parameter{{Name: "file", Schema: json.RawMessage(fileSchema)}}
+	m.register(w, "m", map[string]client.Definition{"report": {Parameters: takes, Share: []string{"office"}}, "payroll": {Parameters: takes, Share: []string{"boss"}}})
+	bearing := func(role string) []string {
+		token, _ := m.token(role, m.now()+time.Hour.Milliseconds(), "default")
+		return []string{"Authorization", "Bearer " + token}
+	}
+	link, id := m.token("link:m/report", m.now()+time.Hour.Milliseconds(), "default")
+	visitor := func() []string {
+		cookie := ask(s, "POST", "/api/open_link", `{"token":"`+link+`"}`).Result().Cookies()[0]
+		header := []string{"Cookie", cookie.Name + "=" + cookie.Value}
+		if again := ask(s, "POST", "/api/open_link", `{"token":"`+link+`"}`, header...).Result().Cookies()[0]; again.Value != cookie.Value {
+			t.Error("a browser that opens the link again is another visitor")
+		}
+		return header
+	}
+	people := [][]string{bearing("desk:office"), bearing("desk:sales,office"), visitor(), visitor()}
+	path := func(route string, query ...string) string {
+		values := url.Values{"link": {id}}
+		for pair := range slices.Chunk(query, 2) {
+			values.Set(pair[0], pair[1])
+		}
+		return route + "?" + values.Encode()
+	}
+	start := func(target, asset string) string {
+		return `{"workspaceId":"` + w + `","module":"m","target":"` + target + `","values":{"file":{"asset":"` + asset + `"}}}`
+	}
+	var runs, assets, keys []string
+	for i, as := range people {
+		content := fmt.Sprint("secret ", i)
+		file := decodeReply[client.File](t, ask(late, "PUT", path("/api/upload_file", "workspaceId", w, "name", "a.csv"), content, as...))
+		checkRefusal(t, ask(s, "POST", path("/api/desk/start"), start("payroll", file.Asset), as...), 404, "not_found", nil)
+		run := decodeReply[client.DeskStarted](t, ask(late, "POST", path("/api/desk/start"), start("report", file.Asset), as...))
+		runs, assets, keys = append(runs, run.RunID), append(assets, file.Asset), append(keys, blob.KeyOf([]byte(content)))
+	}
+	for i, as := range people {
+		desk := decodeReply[client.Desk](t, ask(s, "GET", path("/api/desk"), "", as...))
+		if len(desk.Workflows) != 1 || desk.Workflows[0].Target != "report" || len(desk.Runs) != 1 || desk.Runs[0].RunID != runs[i] {
+			t.Errorf("person %d has %+v", i, desk)
+		}
+		for j := range people {
+			for _, q := range []question{
+				{"GET", path("/api/desk/run", "runId", runs[j]), ""},
+				{"GET", path("/api/desk/file", "runId", runs[j], "key", keys[j]), ""},
+				{"GET", path("/api/desk/file", "runId", runs[i], "key", keys[j]), ""},
+				{"POST", path("/api/desk/start"), start("report", assets[j])},
+				{"POST", path("/api/desk/stop"), `{"runId":"` + runs[j] + `"}`},
+			} {
+				if rep := ask(s, q.method, q.path, q.body, as...); i == j && rep.Code >= 300 || i != j && rep.Code != 404 {
+					t.Errorf("person %d asks for that of %d, %s: %d %s", i, j, q.path, rep.Code, rep.Body)
+				}
+			}
+		}
+	}
+	m.must(&scheduler.RevokeToken{Token: id})
+	checkRefusal(t, ask(s, "GET", path("/api/desk"), "", people[2]...), 401, "unauthorized", nil)
+}
+
+func TestOnlyErrorsOfTheAuthorAreShownAtTheDesk(t *testing.T) {
+	t.Parallel()
+	for kind, want := range map[string]bool{"builtins.ValueError": true, "shop.errors.NoStock": true, "builtins.KeyError": false, "psycopg.OperationalError": false, "shopify.Error": false} {
+		if explains(&state.Error{Type: kind}, "shop.flows") != want {
+			t.Errorf("%s is shown: %v", kind, !want)
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package api
+
+import (
+	"crypto/rand"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// visitorMark stands between the token of a link and the secret of one browser. Many people may have the link, and each sees only their own runs.
+const visitorMark = "~"
+
+// linkCookie is apart from that of a login, so that people can try a link without being logged out.
+func linkCookie(token string) string { return "coflux-link-" + token }
+
+// openLink makes a browser remember the token of a link, for the requests that name it with link=ID.
+func (s *Server) openLink(w http.ResponseWriter, r *http.Request) error {
+	b, err := readBody(w, r)
+	if err != nil {
+		return err
+	}
+	token, _, _ := strings.Cut(b.required("token", plainText, 200), visitorMark)
+	if err := b.err(); err != nil {
+		return err
+	}
+	asked := r.Clone(r.Context())
+	asked.Header.Set("Authorization", "Bearer "+token)
+	by, err := s.authenticate(asked)
+	if err != nil {
+		return err
+	}
+	noteOf(r).by(by)
+	if !by.IsLink() {
+		return &Error{Code: scheduler.CodeBadRequest, Message: "this is not the token of a link", Hint: "make one with 'coflux links create'"}
+	}
+	remembered := cookie(s.Meshes()[0], token+visitorMark+rand.Text(), int(3*sessionTime/time.Second))
+	remembered.Name = linkCookie(by.Token)
+	if old, err := r.Cookie(remembered.Name); err == nil && strings.HasPrefix(old.Value, token+visitorMark) {
+		remembered.Value = old.Value
+	}
+	http.SetCookie(w, remembered)
+	writeJSON(w, http.StatusOK, client.OpenedLink{Link: by.Token})
+	return nil
+}

@@ -1,0 +1,158 @@
+package api
+
+import (
+	"context"
+	"maps"
+	"mime"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/brief"
+	"github.com/coflux-mesh/coflux/node/notify"
+)
+
+const (
+	// statusGone is the state of a run of the desk whose record was removed.
+	statusGone = "gone"
+	// maxDeskFiles is how many files of an asset the desk lists.
+	maxDeskFiles = 500
+)
+
+// newDeskRun says how a run stands, and gives its result if it has one.
+func newDeskRun(v *state.View, row *state.DeskRun) (client.DeskRun, *state.Result) {
+	doc := client.DeskRun{RunID: row.Run, WorkspaceID: row.Workspace, Module: row.Module, Target: row.Target, CreatedAt: row.CreatedAt, Status: statusGone}
+	run := v.Run(row.Run)
+	if run == nil {
+		return doc, nil
+	}
+	status, _, last := newWaiting(v, row.Workspace).status(v, run)
+	doc.Status = strings.Replace(status, statusAbandoned, statusFailed, 1)
+	if step := v.Step(state.StepID{Run: row.Run, Number: 1}); step != nil {
+		doc.Arguments = brief.Arguments(step.Arguments)
+	}
+	if last == nil {
+		return doc, nil
+	}
+	return doc, last.Result
+}
+
+// explains tells whether the author of a workflow has probably written the message of an error for its users. Those of libraries may have addresses,
+// queries and passwords in them.
+func explains(e *state.Error, module string) bool {
+	top, _, _ := strings.Cut(module, ".")
+	return e.Type == "builtins.ValueError" || strings.HasPrefix(e.Type, top+".")
+}
+
+// deskRunOf makes the document of the caller's run that a request names.
+func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request) (doc client.DeskResult, err error) {
+	id, err := query(r, "runId")
+	if err != nil {
+		return doc, err
+	}
+	v, row, err := s.ownRun(w, r, id)
+	if err != nil {
+		return doc, err
+	}
+	doc.CanMail, doc.MailTo = v.InheritedSecret(row.Workspace, notify.DeskSecret) != nil, row.Mail
+	if n := v.Notice(row.Notice); n != nil {
+		doc.MailFailed = n.Trouble != ""
+	}
+	if v, err = s.Archive.Beside(r.Context(), v, id); err != nil {
+		return doc, err
+	}
+	var result *state.Result
+	doc.DeskRun, result = newDeskRun(v, row)
+	doc.Given = []client.DeskValue{}
+	if step := v.Step(state.StepID{Run: id, Number: 1}); step != nil {
+		for i := range min(len(step.Arguments), len(row.Parameters)) {
+			given, err := s.deskValue(r.Context(), v, &step.Arguments[i])
+			if err != nil {
+				return doc, err
+			}
+			given.Name = row.Parameters[i]
+			doc.Given = append(doc.Given, given)
+		}
+	}
+	switch {
+	case result == nil:
+	case result.Error != nil && explains(result.Error, row.Module):
+		doc.Problem = result.Error.Message
+	case result.Type == state.ResultValue && result.Value != nil:
+		value, err := s.deskValue(r.Context(), v, result.Value)
+		doc.Result = &value
+		return doc, err
+	}
+	return doc, nil
+}
+
+// deskValue is a value with the files to which it refers. Nothing is said of other references.
+func (s *Server) deskValue(ctx context.Context, v *state.View, in *state.Value) (doc client.DeskValue, err error) {
+	doc = client.DeskValue{Data: rawJSON(in.Data), Key: in.BlobKey, Size: in.Size, References: []client.DeskFiles{}}
+	for _, ref := range in.References {
+		files := client.DeskFiles{Files: []client.DeskFile{}}
+		switch a := v.Asset(ref.ID); {
+		case ref.Kind == "fragment" && ref.Format == "bytes":
+			files.Files = append(files.Files, client.DeskFile{Path: "result.bin", Key: ref.BlobKey, Size: ref.Size})
+		case ref.Kind != state.KindAsset:
+		case a != nil && a.Entry != nil:
+			files.Files = append(files.Files, client.DeskFile{Path: a.Entry.Path, Key: a.Entry.BlobKey, Size: a.Entry.Size})
+		default:
+			list, err := s.assetFiles(ctx, ref.BlobKey)
+			if err != nil {
+				return doc, err
+			}
+			paths := slices.Sorted(maps.Keys(list.Entries))
+			files.More = max(0, len(paths)-maxDeskFiles)
+			for _, p := range paths[:len(paths)-files.More] {
+				files.Files = append(files.Files, client.DeskFile{Path: p, Key: list.Entries[p].BlobKey, Size: list.Entries[p].Size})
+			}
+		}
+		doc.References = append(doc.References, files)
+	}
+	return doc, nil
+}
+
+func (s *Server) deskRun(w http.ResponseWriter, r *http.Request) error {
+	doc, err := s.deskRunOf(w, r)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, doc)
+	return nil
+}
+
+// deskFile sends a blob that the document of one of the caller's runs names.
+func (s *Server) deskFile(w http.ResponseWriter, r *http.Request) error {
+	doc, err := s.deskRunOf(w, r)
+	if err != nil {
+		return err
+	}
+	key, values := r.URL.Query().Get("key"), doc.Given
+	if doc.Result != nil {
+		values = append(values, *doc.Result)
+	}
+	for _, value := range values {
+		if key != "" && value.Key == key {
+			return s.sendBlob(w, r, key, nil)
+		}
+		for _, ref := range value.References {
+			if i := slices.IndexFunc(ref.Files, func(f client.DeskFile) bool { return f.Key == key }); i >= 0 {
+				return s.sendBlob(w, r, key, shownAs(r, path.Base(ref.Files[i].Path)))
+			}
+		}
+	}
+	return notFound("file", key)
+}
+
+// shownAs gives the headers with which a browser shows a PDF, if that is asked for. Its viewer does not work in a sandbox.
+func shownAs(r *http.Request, name string) http.Header {
+	if !r.URL.Query().Has("pdf") {
+		return nil
+	}
+	return http.Header{"Content-Type": {"application/pdf"}, "Content-Security-Policy": {"frame-ancestors 'self'"},
+		"Content-Disposition": {mime.FormatMediaType("inline", map[string]string{"filename": name})}}
+}

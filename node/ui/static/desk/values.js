@@ -1,0 +1,32 @@
+// Values as people write them, not as Python does.
+
+import { Exact } from "../api.js";
+
+/** The pairs of a dict, the items of a list, tuple or set; null for anything else. */
+export const pairsOf = (data) => (data?.type === "dict" ? Array.from({ length: data.items.length / 2 }, (_, i) => data.items.slice(2 * i, 2 * i + 2)) : null);
+export const itemsOf = (data) => (Array.isArray(data) ? data : ["tuple", "set"].includes(data?.type) ? data.items : null);
+
+/** A value in one line. */
+export function textOf(data, references) {
+  if (data === null || data === undefined) return "";
+  if (typeof data === "boolean") return data ? "yes" : "no";
+  if (data instanceof Exact) return data.text;
+  if (typeof data !== "object") return String(data);
+  if (itemsOf(data)) return itemsOf(data).map((item) => textOf(item, references)).join(", ");
+  if (pairsOf(data)) return pairsOf(data).map((pair) => pair.map((part) => textOf(part, references)).join(": ")).join("; ");
+  if (data.type === "duration") return `${textOf(data.value)} seconds`;
+  if (data.type === "datetime") return data.value.replace("T", " ");
+  if (typeof data.value === "string") return data.value;
+  return data.text ?? (references[data.index]?.files.map((file) => file.path).join(", ") || "(this cannot be shown here)");
+}
+
+/** Rows as a file for spreadsheets, which take a text that begins like a formula for one. */
+export function csvOf(rows, references, separator) {
+  const cell = (value) => {
+    let text = textOf(value, references);
+    if (typeof value === "number" || value instanceof Exact || value?.type === "decimal") return separator === ";" ? text.replace(".", ",") : text;
+    if (/^[-+=@\t\r]/.test(text)) text = `'${text}`;
+    return /[",;\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+  };
+  return `\ufeff${rows.map((row) => `${row.map(cell).join(separator)}\r\n`).join("")}`;
+}

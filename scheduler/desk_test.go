@@ -1,0 +1,80 @@
+package scheduler
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+func (r *rig) startAtDesk(by Principal, workspace string) Answer {
+	r.Helper()
+	r.now++
+	return r.ok(&Asked{by, &StartAtDesk{RequestID: submitRun(workspace, r.now).RequestID, Workspace: workspace, Module: "m", Target: "flow"}})
+}
+
+var colleague = Principal{User: "ann", Role: "desk:office", Workspaces: []string{Everywhere}}
+
+// Older nodes look a role up in the same table, without those of the desk.
+func TestRolesOfTheDeskAllowNothingElse(t *testing.T) {
+	t.Parallel()
+	for role, valid := range map[string]bool{"desk:office": true, "desk:a,b": true, "link:a.b/c": true, "desk": false, "desk:": false, "desk:a,": false, "desk:*": false, "link:a": false} {
+		p := Principal{Role: role}
+		if roles[role] != nil || p.Allows(RoleDesk) != valid || len(allowed(role)) > 1 {
+			t.Errorf("%s allows %v", role, allowed(role))
+		}
+	}
+	r := newRig(t)
+	token := func(role string, end int64) *CreateToken {
+		return &CreateToken{Hash: strings.Repeat("ab", 32), Role: role, Workspaces: []string{Everywhere}, ExpiresAt: end}
+	}
+	r.refused(CodeBadRequest, token("link:m/flow", 0))
+	r.refused(CodeForbidden, &Asked{colleague, submitRun(r.workspace(), r.now)})
+	r.ok(&SeeMember{ID: "old", Name: "old"})
+	r.refused(CodeUpgradeNeeded, token("desk:office", 0))
+}
+
+func TestTheDeskSendsOneMailWhenARunHasEnded(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	run := r.startAtDesk(colleague, r.workspace()).RunID
+	other := colleague
+	other.User = "bob"
+	r.refused(CodeNotFound, &Asked{other, &WishMail{Run: run, To: "bob@example.com"}})
+	r.refused(CodeNotFound, &Asked{other, &StopAtDesk{Run: run}})
+	notices := func(to string) []*state.Notice {
+		r.ok(&Asked{colleague, &WishMail{Run: run, To: to}})
+		r.ok(&LookForAlerts{})
+		return slices.Collect(r.store.View().Notices())
+	}
+	if early := notices("typo@example.com"); len(early) > 0 {
+		t.Fatal("there is a mail before the end")
+	}
+	r.ok(&Asked{colleague, &StopAtDesk{Run: run}})
+	notices("ann@example.com")
+	var mail DeskMail
+	if all := notices("again@example.com"); len(all) != 1 || json.Unmarshal(all[0].Content, &mail) != nil || mail != (DeskMail{To: "ann@example.com", Workflow: "flow", Ending: "was stopped"}) {
+		t.Errorf("%d mails, %+v", len(all), mail)
+	}
+}
+
+func TestTheDeskForgetsOldRuns(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	w := r.workspace()
+	wished := r.startAtDesk(colleague, w).RunID
+	r.ok(&Asked{colleague, &WishMail{Run: wished, To: "ann@example.com"}})
+	for range DeskRuns + 5 {
+		r.startAtDesk(colleague, w)
+	}
+	if own := DeskRunsOf(r.store.View(), colleague.Owner()); len(own) != DeskRuns+1 || own[DeskRuns].Run != wished {
+		t.Errorf("%d runs are remembered", len(own))
+	}
+	r.now += deskMemory
+	r.startAtDesk(Unlimited("another"), w)
+	if own := DeskRunsOf(r.store.View(), colleague.Owner()); len(own) != 1 {
+		t.Errorf("%d old runs are remembered", len(own))
+	}
+}
