@@ -120,7 +120,7 @@ func TestDesk(t *testing.T) {
 	axe := accessibility(t)
 	m := newMesh(t)
 	m.write("office.py", office)
-	n := m.add("--repo", "office", "--behind-proxy", "127.0.0.1", "--new-mesh")
+	n := m.add("--repo", "office", "--behind-proxy", "127.0.0.1", "--new-mesh", "--archive-after", "1s")
 	m.secured(n.says(`admin token: +(\S+)`))
 	n.client.Base = "http://" + n.host()
 	m.ready()
@@ -189,6 +189,12 @@ func TestDesk(t *testing.T) {
 	if !strings.Contains(mail, "Subject: Monthly report is done") || !strings.HasPrefix(link, proxy.URL+"/flows/do/") {
 		t.Fatal(mail)
 	}
+	await(t, patience, func() string {
+		if m.packedRuns(n) < 2 {
+			return "the runs are not archived"
+		}
+		return ""
+	})
 	page.call("Page.navigate", map[string]any{"url": link})
 	page.shows("December in the north")
 
