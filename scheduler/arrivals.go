@@ -3,6 +3,7 @@ package scheduler
 import (
 	"encoding/json"
 	"errors"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -17,6 +18,9 @@ const (
 	CodeOutdated = "outdated"
 	// arrivalChunk is how many arrivals one transaction starts or removes.
 	arrivalChunk = 50
+	// arrivalBurst is after how many runs a trigger waits until the latest of them begin. A queued run takes many times the memory of an arrival, and
+	// cannot be paused with its trigger.
+	arrivalBurst = 1000
 	// maxTriggered is how many of its runs a trigger remembers.
 	maxTriggered = 10
 )
@@ -142,12 +146,28 @@ func (b *batch) arrivals() {
 	}
 	for busy := true; busy; {
 		busy = false
-		for _, t := range slices.Collect(b.scratch.View().BusyTriggers()) {
+		for _, t := range slices.Collect(ReadyTriggers(b.scratch.View())) {
 			if b.scratch.Bytes() >= 2*state.BatchBytes || !b.workOff(t) {
 				b.out.More = true
 				return
 			}
 			busy = true
+		}
+	}
+}
+
+// ReadyTriggers walks the triggers that have arrivals to start or to remove now.
+func ReadyTriggers(v *state.View) iter.Seq[*state.Trigger] {
+	begun := func(p state.Triggered) bool {
+		root := v.Execution(state.ExecutionID{Run: p.Run, Step: 1, Attempt: 1})
+		return root == nil || root.Result != nil || root.Session != "" || !root.Due
+	}
+	return func(yield func(*state.Trigger) bool) {
+		for t := range v.BusyTriggers() {
+			held := t.Waiting > 0 && t.Started > 0 && t.Started%arrivalBurst == 0 && !slices.ContainsFunc(t.Past, begun)
+			if !held && !yield(t) {
+				return
+			}
 		}
 	}
 }
@@ -171,9 +191,9 @@ func (d *decision) workOff(t state.Trigger, most int) error {
 	if d.archived(t.Workspace) {
 		t.Waiting, t.Staging, t.Untidy = 0, "", true
 	}
-	walk := d.WaitingArrivals(&t)
-	if t.Waiting == 0 {
-		walk = d.Arrivals(&t)
+	walk := d.Arrivals(&t)
+	if t.Waiting > 0 {
+		walk, most = d.WaitingArrivals(&t), min(most, arrivalBurst-int(t.Started%arrivalBurst))
 	}
 	var some []*state.Arrival
 	for a := range walk {

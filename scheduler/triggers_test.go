@@ -119,10 +119,15 @@ func TestManyArrivalsStartInOrderAndCanBeStopped(t *testing.T) {
 		r.ok(r.look("L1", from, from+500 == total, things...))
 	}
 	r.refused(CodeOutdated, r.look("L2", 0, true, "early"))
+	r.drain()
+	if started := r.trigger().Started; started != arrivalBurst {
+		t.Errorf("%d runs were started, of which none has begun", started)
+	}
+	r.ok(&Cancel{Workspace: r.w, Execution: r.trigger().Past[0].Run + ":1:1"})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow"})
 	before := r.trigger()
 	r.drain()
-	if now := r.trigger(); before.Waiting == 0 || now.Waiting != before.Waiting || int(now.Started)+now.Waiting != total {
+	if now := r.trigger(); before.Started <= arrivalBurst || now.Waiting != before.Waiting || int(now.Started)+now.Waiting != total {
 		t.Fatalf("%d waited at the pause, now %+v", before.Waiting, now)
 	}
 	if want := fmt.Sprintf("%04d", before.Started-1); !strings.HasSuffix(r.started("m"), want) {

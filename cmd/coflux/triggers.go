@@ -297,5 +297,8 @@ func pausedTriggers(ctx context.Context, c *client.Client, workspace, program st
 	if len(names) == 0 {
 		return ""
 	}
+	if len(names) > 10 {
+		names = append(names[:10], fmt.Sprintf("and %d more", len(names)-10))
+	}
 	return fmt.Sprintf("Triggers begin paused here: %s. To start one: %s triggers resume %s", strings.Join(names, ", "), program, names[0])
 }

@@ -261,7 +261,7 @@ func (l *leader) nextWork() (now bool, in time.Duration) {
 			return true, 0
 		}
 	}
-	for range view.BusyTriggers() {
+	for range scheduler.ReadyTriggers(view) {
 		if !view.Paused() && !l.full.Load() {
 			return true, 0
 		}

@@ -62,7 +62,7 @@ function Trigger({ workspace, name, trigger: t, opened, done }) {
     ${open && html`<div class="times looks">
       ${trial && html`<div role="status"><h3>Test</h3>${trial === "looking" ? html`<p class="quiet">It is looking...</p>` : html`<${Look} look=${trial} trial />`}</div>`}
       ${looks && html`<div><h3>Latest look</h3>${t.looked?.at ? html`<${Look} look=${t.looked} />` : html`<p class="quiet">None is known to the node that leads.</p>`}
-        <p class="quiet">It looks every ${duration(t.source.every).replace(/ 0 (s|min)$/, "")}.</p>
+        <p class="quiet">It looks every ${duration(t.source.every).replace(/ 0 (s|min)$|\.0(?= s)/, "")}.</p>
         <p class="buttons">${!t.paused && button("Look now", "", () => act("look"))} <${Forget} button=${button} forget=${() => act("forget")} /></p></div>`}
       <div><h3>Latest runs</h3>${!last && html`<p class="quiet">It has started none yet.</p>`}
         ${t.past.toReversed().map((p) => html`<p key=${p.runId}><a href=${href("run", [p.runId])}>${clock(p.at)}</a> ${looks ? "for" : "after"} ${visible(p.what)}</p>`)}
