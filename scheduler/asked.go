@@ -172,6 +172,11 @@ func concerns(v *state.View, r Request) (need string, where []place) {
 		return RoleSubmit, of(q.Workspace) // an execution of another workspace is refused by the decision
 	case *RerunStep:
 		return RoleSubmit, of(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step)))
+	case *RepairStep:
+		if where = of(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step))); q.byHand() {
+			return RoleOperate, where // it calls a task with arguments that no workflow has checked
+		}
+		return RoleSubmit, where
 	case *PutSchedule:
 		return RoleSubmit, of(q.Workspace)
 	case *PauseSchedule:

@@ -105,6 +105,7 @@ var kinds = []struct {
 	{86, "start_at_desk", func() Request { return &StartAtDesk{} }},            // desk.go
 	{87, "stop_at_desk", func() Request { return &StopAtDesk{} }},              // desk.go
 	{88, "wish_mail", func() Request { return &WishMail{} }},                   // desk.go
+	{90, "repair_step", func() Request { return &RepairStep{} }},               // repair.go
 }
 
 // Name of a request, for logs.

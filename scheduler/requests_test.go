@@ -126,6 +126,7 @@ func samples() []Request {
 		&StartAtDesk{RequestID: "q", Workspace: "w", Module: "m", Target: "t", Arguments: []state.Value{{Data: []byte("1")}}, Parameters: []string{"a"}},
 		&StopAtDesk{Run: "R"},
 		&WishMail{Run: "R", To: "a@b", Link: "l"},
+		&RepairStep{RequestID: "q", Workspace: "W", Step: "R:2", Arguments: []state.Argument{{Index: 1}}, Result: &state.Value{Data: []byte("1")}, Note: "n", Alone: true, Repeat: true, Check: true},
 	}
 }
 

@@ -103,6 +103,8 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 			}
 			return d.hit(parent, r, found), nil
 		}
+	} else if found := d.repairedFor(parent, r, arguments); found != nil {
+		return d.hit(parent, r, found), nil
 	}
 	run.Steps++
 	step := &state.Step{

@@ -21,7 +21,7 @@ func TestCompletion(t *testing.T) {
 	defer n.Close()
 	for line, want := range map[string]string{
 		"ru":                          "run runs",
-		"runs re":                     "result rerun",
+		"runs re":                     "result rerun repair",
 		"nodes ":                      "inspect drain back remove lost lease list",
 		"help runs can":               "cancel",
 		"completion ":                 "bash zsh fish",

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -82,7 +83,13 @@ func (t *tree) fold(name string, steps []*client.Step, depth int) {
 	if used := usedText(f.attempts...); used != "" {
 		l = append(l, span{dim, "  " + used})
 	}
-	if t.lines = append(t.lines, l); len(worst) == 0 {
+	t.lines = append(t.lines, l)
+	for _, s := range steps {
+		if repaired := latestRepair(s); repaired != "" {
+			t.lines = append(t.lines, line{{plain, fmt.Sprintf("%s  %d %s", strings.Repeat("  ", depth), s.StepNumber, callText(s))}, {yellow, "  " + repaired}})
+		}
+	}
+	if len(worst) == 0 {
 		return
 	}
 	t.source(worst[0], depth)
@@ -247,7 +254,7 @@ func (t *tree) raised(e *client.Execution) bool {
 // retriesNote says after how many failed attempts an attempt came, and what the last one failed with; "" for none.
 func retriesNote(s *client.Step, attempt int) string {
 	before := s.Failed(attempt)
-	if before == nil {
+	if e := s.Executions[strconv.Itoa(attempt)]; before == nil || e != nil && e.Repair != nil {
 		return ""
 	}
 	last, failed := cmp.Or(resultNote(before), before.Type), 1

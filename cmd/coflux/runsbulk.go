@@ -135,6 +135,11 @@ func (a *app) confirm(deed string, runs []client.RunSummary) error {
 	if more := len(runs) - bulkShown; more > 0 {
 		a.say("... and %d more", more)
 	}
+	return a.askUser(deed)
+}
+
+// askUser fails unless the user agrees to a deed.
+func (a *app) askUser(deed string) error {
 	readLine := a.readLine
 	if readLine == nil && a.password != nil { // stdin is a terminal, although no questions of runs are answered there
 		readLine = func() (string, error) { return bufio.NewReader(a.stdin).ReadString('\n') }

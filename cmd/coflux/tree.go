@@ -107,6 +107,9 @@ func (t *tree) stepLine(s *client.Step, depth int) line {
 		l = append(l, span{dim, "  " + before})
 	}
 	l = append(l, failedItems(e)...)
+	if repaired := latestRepair(s); repaired != "" {
+		l = append(l, span{yellow, "  " + repaired})
+	}
 	if used := usedText(e); used != "" {
 		l = append(l, span{dim, "  " + used})
 	}

@@ -76,6 +76,8 @@ type Execution struct {
 	Expects int64 `codec:"~x,omitempty"`
 	// FailedItems is how many calls of a batch have failed for good, although the batch has a value.
 	FailedItems int `codec:"~f,omitempty"`
+	// Repair is nil unless a person has repaired the step with this attempt.
+	Repair *Repair `codec:"~r,omitempty"`
 }
 
 // LeaseOver is the Lease of an execution of which nothing can be alive any more.

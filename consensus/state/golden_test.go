@@ -121,6 +121,8 @@ func laterRows() []Row {
 			Source: Source{Kind: SourceFiles, What: []string{"/a/*"}, Every: 1, Timeout: 2, Batch: 3, Bare: true, Requires: map[string][]string{"a": {"1"}}, Secrets: []string{"S"},
 				Node: "n", Rest: 4, Marker: ".done", Copy: true, SkipExisting: true, Failed: true}},
 		&Arrival{Workspace: "W2", Trigger: "m/t", Look: "L1", Number: 4, Argument: Value{Data: []byte("1")}, What: "a"},
+		&Step{Run: "R7", Number: 2, Edited: true},
+		&Execution{Run: "R7", Step: 2, Attempt: 2, Repair: &Repair{HandedIn: true, Former: []Argument{{Index: 1, Value: Value{Data: []byte("7")}}}, Note: "by phone"}},
 		&Session{ID: "S8", State: SessionDraining, Drained: true},
 		&Execution{Run: "R5", Step: 1, Attempt: 2, FailedItems: 2, Expects: 8 << 30, Used: &Usage{CPU: 1, Read: 2, Written: 300, Memory: 4 << 30, Exact: true, Of: 8 << 30, Starved: true}},
 		&Run{ID: "R6", Parent: "R5:2:1", FirstBy: "T1", FirstSchedule: "nightly"},

@@ -50,6 +50,9 @@ var Introduced = Formats{
 	{Schema: 2, Release: "0.1.0", What: "the desk", Request: "stop_at_desk"},
 	{Schema: 2, Release: "0.1.0", What: "the desk", Request: "wish_mail"},
 	{Schema: 2, Release: "0.1.0", What: "the desk", Table: TableDeskRuns},
+	{Schema: 2, Release: "0.1.0", What: "repairing a step", Request: "repair_step"},
+	{Schema: 2, Release: "0.1.0", What: "repairing a step", Table: TableSteps, Field: "Edited"},
+	{Schema: 2, Release: "0.1.0", What: "repairing a step", Table: TableExecutions, Field: "Repair"},
 }
 
 // Format is something that nodes write into the log or send to each other, and that older ones do not understand.

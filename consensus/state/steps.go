@@ -12,7 +12,7 @@ const (
 	TypeWorkflow TargetType = "workflow"
 )
 
-// Step is one call of a target within a run. It never changes; what varies is in its executions.
+// Step is one call of a target within a run. Only a repair changes it; what varies is in its executions.
 type Step struct {
 	rowCommon
 	Run    string     `codec:"r"`
@@ -59,6 +59,8 @@ type Step struct {
 	Items int `codec:"it,omitempty"`
 	// Streams is how its streams are written if its code does not say it: JSON of the Python package, "" if the call did not say it either.
 	Streams string `codec:"sm,omitempty"`
+	// Edited says that a person has replaced arguments, so annotations say what they become.
+	Edited bool `codec:"~e,omitempty"`
 }
 
 // Cache of a step, as it was configured.

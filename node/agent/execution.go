@@ -116,7 +116,7 @@ const levelWarning = 4
 // start gives the execution to Python.
 func (e *execution) start() {
 	job := pyexec.Job{ExecutionID: e.id, Items: e.assign.Items, Run: e.run, Memo: e.assign.Memo, Streams: json.RawMessage(e.assign.Streams), Code: e.assign.Code,
-		Module: e.assign.Module, Target: e.assign.Target, Outside: e.assign.Root,
+		Module: e.assign.Module, Target: e.assign.Target, Outside: e.assign.Root || e.assign.Edited,
 		Timeout: time.Duration(e.assign.TimeoutMS) * time.Millisecond, ScheduledAt: e.assign.ScheduledAt, Zone: e.assign.Zone, Environment: e.a.gpuEnvironment(e.assign.GPUs)}
 	for i, v := range e.assign.Arguments {
 		arg, err := e.give(e.ctx, &v)

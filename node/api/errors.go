@@ -57,6 +57,7 @@ var statuses = map[string]int{
 	scheduler.CodeNotSupported: http.StatusBadRequest,
 	scheduler.CodeFenced:       http.StatusConflict,
 	scheduler.CodeCancelled:    http.StatusConflict,
+	scheduler.CodeWouldRepeat:  http.StatusConflict,
 	scheduler.CodeTooLarge:     http.StatusRequestEntityTooLarge,
 	scheduler.CodeInternal:     http.StatusInternalServerError,
 	CodeMethod:                 http.StatusMethodNotAllowed,

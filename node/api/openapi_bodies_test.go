@@ -122,6 +122,11 @@ type (
 		WorkspaceID string `json:"workspaceId"`
 		ExecutionID string `json:"executionId"` // RUN:1:1 is the whole run
 	}
+	repairBody struct {
+		WorkspaceID string `json:"workspaceId"`
+		client.RepairRequest
+		changing
+	}
 	rerunBody struct {
 		WorkspaceID string `json:"workspaceId"` // that of the run, or one that is based on it
 		StepID      string `json:"stepId"`

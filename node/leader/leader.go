@@ -393,7 +393,7 @@ func begins(r scheduler.Request) bool {
 		r = asked.Request
 	}
 	switch r.(type) {
-	case *scheduler.SubmitRun, *scheduler.StartAtDesk, *scheduler.RerunStep, *scheduler.RunSchedule, *scheduler.CallWebhook:
+	case *scheduler.SubmitRun, *scheduler.StartAtDesk, *scheduler.RerunStep, *scheduler.RepairStep, *scheduler.RunSchedule, *scheduler.CallWebhook:
 		return true
 	}
 	return false

@@ -133,6 +133,8 @@ type Assign struct {
 	Arguments  []state.Value `codec:"a,omitempty"`
 	TimeoutMS  int64         `codec:"o,omitempty"`
 	Root       bool          `codec:"r,omitempty"`
+	// Edited: a person has replaced arguments. Every node that understands repairs knows the field.
+	Edited bool `codec:"ed,omitempty"`
 	// RunDurable asks to count equal calls.
 	RunDurable bool `codec:"d,omitempty"`
 	// Secrets are those that the target asks for.

@@ -71,6 +71,11 @@ type Execution struct {
 	Reason      string `json:"reason"`
 	Used        *Usage `json:"used"`        // nil until its node has said it
 	FailedItems int    `json:"failedItems"` // calls of a batch
+	// CreatedBy is who had the step run again, and Repair what that person has changed. Deployment or Files say which code it has run.
+	CreatedBy  *Actor    `json:"createdBy"`
+	Repair     *Repair   `json:"repair"`
+	Deployment *Deployed `json:"deployment"`
+	Files      string    `json:"files"`
 }
 
 // Dependency is something that an execution waits for, or has waited for. Status is that of an input: nil while it is open.

@@ -76,7 +76,7 @@ class Handle(Generic[T_co]):
 
     def _value(self, outcome: dict[str, Any]) -> T_co:
         if outcome["status"] == "ok":
-            return self._decode(outcome.get("value"))
+            return outcome["made"] if "made" in outcome else self._decode(outcome.get("value"))
         raise _exception(outcome)
 
     def _decode(self, value: dict[str, Any] | None) -> T_co:

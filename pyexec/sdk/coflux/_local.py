@@ -107,6 +107,7 @@ class Local:
         self._answers: dict[str, dict[str, Any]] = {}
         self._files: tempfile.TemporaryDirectory[str] | None = None
         self.streams: dict[str, Callable[[int, int | None, int], Iterator[Any]]] = {}  # by id: reads a part of one that runs have
+        self.results: dict[str, Callable[[], Any]] = {}  # by id: reads that of an execution, which 'coflux fix' has fetched
         self.elsewhere: dict[str, Mesh] = {}  # by id or key: where assets of runs, and their files, are read
 
     @property
@@ -134,6 +135,8 @@ class Local:
 
     def select(self, keys: Sequence[tuple[str, str]], *_: object) -> tuple[int, dict[str, Any]]:
         for index, (kind, name) in enumerate(keys):
+            if name in self.results:
+                return index, {"status": "ok", "made": self.results[name]()}
             if kind == "input" and name in self._questions:
                 if name not in self._answers:
                     self._answers[name] = {"type": "inline", "format": "json", "value": _ask(self._questions[name])}

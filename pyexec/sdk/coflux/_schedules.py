@@ -9,6 +9,10 @@ TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from datetime import datetime
+    from typing import Any
+
+# Stands in for the execution while 'coflux fix' runs a step.
+recorded: Any = None
 
 
 def parse(
@@ -67,7 +71,7 @@ def scheduled_time() -> datetime | None:
 
     It stays the same if the run starts late, after an outage for example.
     """
-    context = _context.entered()
+    context = _context.entered() or recorded
     if context is None or context.scheduled_at is None:
         return None
     from datetime import datetime, timedelta, timezone, tzinfo

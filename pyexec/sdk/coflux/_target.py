@@ -150,6 +150,8 @@ class Target(Generic[P, T, C]):
                 value = self._awaited(args, kwargs)
             else:
                 value = self.submit(*args, **kwargs).result()
+        elif awaited and (found := self._recorded(args, kwargs, True)):
+            value = found[0]
         elif awaited:
             value = self.fn(*args, **kwargs)
         else:
@@ -193,10 +195,17 @@ class Target(Generic[P, T, C]):
                     raise
                 yield exc  # type: ignore[misc]
 
+    def _recorded(self, args: Any, kwargs: Any, awaited: bool) -> Any:
+        """Under 'coflux fix', a list with the result that the call had in the mesh, if it had one."""
+        bench = sys.modules.get("coflux._bench")
+        return bench and bench.recorded(self, args, kwargs, awaited)
+
     def _here(self, args: Any, kwargs: Any) -> Any:
         """The value of a call outside of a run."""
         if _in_loop() and _is_async(self.fn):
             return self.submit(*args, **kwargs).result()  # another thread has a loop for it
+        if found := self._recorded(args, kwargs, False):
+            return found[0]
         from coflux import _local
 
         try:

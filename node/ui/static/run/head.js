@@ -9,6 +9,7 @@ import { href } from "../router.js";
 import { clock, count, due, duration } from "../text.js";
 import { pretty } from "../values.js";
 import { html, useState } from "../view.js";
+import { repairText } from "./repair.js";
 
 const WORDS = { completed: "Completed in", failed: "Failed after", abandoned: "Given up after", cancelled: "Cancelled after", running: "Running for" };
 
@@ -36,7 +37,7 @@ function Code({ root }) {
 
 export function Head({ workspace, run, model, version, root, failures }) {
   const step = model.root;
-  const { counts, nodes, retried } = model.summary;
+  const { counts, nodes, retried, repaired } = model.summary;
   const given = root?.arguments.map((v) => (v.type === "blob" ? "…" : pretty(v.data, v.references).replace(/\s+/g, " "))).join(", ");
   const { parent, createdAt, createdBy, schedule, labels, priority } = model.facts;
   return html`<header>
@@ -51,6 +52,7 @@ export function Head({ workspace, run, model, version, root, failures }) {
       ${Object.entries(labels ?? {}).map((pair) => pair.join("=")).map((label) => html`<a key=${label} href=${href("runs", [], { q: withFact("", "label", label) })}>${label}</a>`)}
       ${(counts.failed > 0 || model.failures) && model.steps.size > 1 && html`<button class="link bad" aria-pressed=${model.failures} title="Shows the steps that have failed, or all" onClick=${failures}>${counts.failed > 0 ? `${counts.failed.toLocaleString("en")} failed` : "Show all steps"}</button>`}
       ${["running", "queued"].map((s) => counts[s] > 0 && model.steps.size > 1 && html`<span key=${s}>${counts[s].toLocaleString("en")} ${s}</span>`)}
+      ${repaired.length > 0 && html`<span class="wait" title=${repaired.map(([s, a]) => `${s.name}: ${repairText(a)}`).join("\n")}>${repaired.length > 1 ? count(repaired.length, "repair") : `${repaired[0][0].name} repaired${repaired[0][1].by ? ` by ${repaired[0][1].by}` : ""}`}</span>`}
       ${retried > 0 && html`<span>${retried} retried</span>`}</p>
     <${Actions} workspace=${workspace} run=${run} model=${model} version=${version} />
   </header>`;

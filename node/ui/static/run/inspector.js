@@ -2,6 +2,7 @@
 
 import { insist, sentence } from "../api.js";
 import { now } from "../connection.js";
+import { Copyable } from "../copy.js";
 import { useLive } from "../live.js";
 import { useLack } from "../rights.js";
 import { href } from "../router.js";
@@ -9,6 +10,7 @@ import { clock, count, duration } from "../text.js";
 import { html, useState } from "../view.js";
 import { outcome, useDetails } from "./details.js";
 import { times } from "./model.js";
+import { Repair, repairText } from "./repair.js";
 import { usedText } from "./used.js";
 import { Assets, Failure, Images, StreamLink, Value } from "./value.js";
 
@@ -36,15 +38,18 @@ export function Inspector({ workspace, run, path, model, item }) {
     ${step.attempts.slice(-20).map((a) => html`<${Attempt} key=${a.number} attempt=${a} used=${(going ?? doc)?.executions[a.number]?.used} />`)}
     ${problem && html`<p class="problem">${problem}</p>`}
     ${(going ?? doc) && html`<${Details} doc=${going ?? doc} />`}
+    ${step.state === "failed" && html`<h3>Debug it on your machine</h3><${Copyable} text=${`coflux fix ${run}:${step.number}`} />`}
     ${step.over && html`<${Again} workspace=${workspace} run=${run} step=${step} />`}
+    ${(going ?? doc) && html`<${Repair} key=${step.number} workspace=${workspace} run=${run} step=${step} doc=${going ?? doc} />`}
   </section>`;
 }
 
 function Attempt({ attempt: a, used }) {
-  const took = a.assignedAt ? duration((a.completedAt ?? now.value) - a.assignedAt) : `since ${clock(a.createdAt)}`;
-  return html`<p class="attempt"><i class=${`state ${a.status}`} title=${a.status}></i><b>#${a.number}</b> <span>${took}${a.node && ` on ${a.node}`}${a.by && `, run again by ${a.by}`}</span>
+  const took = a.assignedAt ? duration((a.completedAt ?? now.value) - a.assignedAt) : `${a.repair?.handedIn ? "" : "since "}${clock(a.createdAt)}`;
+  return html`<p class="attempt"><i class=${`state ${a.status}`} title=${a.status}></i><b>#${a.number}</b> <span>${took}${a.node && ` on ${a.node}`}${a.by && !a.repair && `, run again by ${a.by}`}</span>
     <span class=${a.status === "failed" ? "bad" : ""}>${a.error ? a.error.type.split(".").pop().replace(/^internal$/, "failed") : a.status === "completed" ? "" : a.reason ?? a.status}</span>
     ${a.silentSince && html`<span class="wait">out of contact since ${clock(a.silentSince)}</span>`}</p>
+    ${a.repair && html`<p class="wait">${repairText(a)}</p>`}
     ${used && html`<p class="used-by quiet">${usedText(used)}</p>`}`;
 }
 

@@ -1,0 +1,219 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/bundle"
+)
+
+const fixHelp = `
+This fetches the code, the packages and the arguments of the step that has failed into the folder fix-RUN, and runs the step on this machine. If it fails
+again, Python's debugger opens at that line. The step really runs: it writes to your databases and sends your mails.
+
+  coflux fix RUN
+  cd fix-RUN             # change the files in code/
+  coflux fix             # runs the step again; an editor's debugger can run debug.py instead
+  coflux fix --done      # deploys the change, and the run goes on
+
+With --done, a durable workflow keeps the results of its finished steps. For other workflows, the command names the steps that would run again, and asks.
+`
+
+// fixOptions run a step of a run on this machine, and let the run go on with repaired code.
+type fixOptions struct {
+	goOnOptions
+	done, noRun, current bool
+	python, dir          string
+}
+
+func (o *fixOptions) AddFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.noRun, "no-run", false, "only fetch the step")
+	f.BoolVar(&o.current, "current", false, "fetch the current version of the code, instead of the one that the step ran with")
+	f.StringVar(&o.python, "python", "", "run this `INTERPRETER`; if not given, one with the version of the node, as far as there is one")
+	f.StringVar(&o.dir, "dir", ".", "make the folder in this `DIRECTORY`, and look for it there")
+	f.BoolVar(&o.done, "done", false, "deploy the changed code, and let the run go on")
+	o.goOnOptions.AddFlags(f)
+}
+
+func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
+	word := slices.Concat(args, []string{""})[0]
+	b, err := findWorkbench(o.dir, word)
+	switch {
+	case err != nil:
+		return err
+	case b == nil && (word == "" || o.done):
+		return &hintError{errors.New("no step was fetched into this folder"), "'coflux fix RUN' fetches the one that has failed, into the folder fix-RUN"}
+	case b != nil && (o.current || o.python != ""):
+		return &hintError{fmt.Errorf("the step is in %s already", shownDir(b.dir)), "move that folder away to fetch it anew"}
+	case o.done:
+		return o.finish(ctx, a, b)
+	case b == nil:
+		if b, err = o.fetch(ctx, a, word); err != nil {
+			return err
+		}
+	}
+	for _, difference := range b.Differences {
+		a.say("unlike on the node: %s", difference)
+	}
+	if a.json() {
+		return a.printJSONValue(map[string]any{"folder": b.dir, "stepId": b.Step, "python": b.Python, "differences": b.Differences})
+	}
+	if o.noRun {
+		a.say("To run it: %s %s", shellQuoted(b.Python), shellQuoted(filepath.Join(shownDir(b.dir), debugScript)))
+		return nil
+	}
+	return b.debug(a)
+}
+
+// debug runs the step in the foreground. Ctrl-C belongs to the debugger, so it does not end the process from here.
+func (b *workbench) debug(a *app) error {
+	cmd := exec.Command(b.Python, filepath.Join(b.dir, debugScript))
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, a.stdout, a.stderr
+	if a.password != nil { // there is a terminal
+		cmd.Args, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(cmd.Args, "--pdb"), os.Stdin, os.Stdout, os.Stderr
+	}
+	err := cmd.Run()
+	here := ""
+	if shownDir(b.dir) != "." {
+		here = " " + b.Word
+	}
+	if above := shownDir(filepath.Dir(b.dir)); here != "" && above != "." {
+		here += " --dir " + shellQuoted(above)
+	}
+	if errors.As(err, new(*exec.ExitError)) {
+		a.say("Change the code in %s%c, and run the step again with 'coflux fix%s'.", shownDir(b.code()), filepath.Separator, here)
+		return errQuiet
+	}
+	if err == nil {
+		a.say("The step works here. 'coflux fix%s --done' lets the run go on.", here)
+	}
+	return err
+}
+
+// finish deploys what was changed, and lets the run go on. It asks before it changes anything.
+func (o *fixOptions) finish(ctx context.Context, a *app, b *workbench) error {
+	if !a.opts.workspaceSet {
+		a.opts.workspace = b.Workspace
+	}
+	c, workspace, err := a.workspace(ctx)
+	if err != nil {
+		return err
+	}
+	found, err := a.stepToRepair(ctx, c, workspace, b.Step)
+	if err != nil {
+		return err
+	}
+	if root, err := c.AwaitRun(ctx, workspace, found.run, 0); err == nil && root.Result != nil && root.Result.OK() && !o.yes {
+		a.say("warning: run %s has succeeded meanwhile", found.run)
+		if err := a.askUser("run its step " + found.Target + " again"); err != nil {
+			return err
+		}
+	}
+	r := client.RepairRequest{Step: b.Step, Note: o.note}
+	if err := o.agree(ctx, a, c, workspace, &r); err != nil {
+		return err
+	}
+	if b.Deployment == "" {
+		a.say("The nodes have %s by themselves, so nothing is deployed: the run goes on with the files that they have now.", found.Module)
+	} else if err := b.deploy(ctx, a, c, workspace); err != nil {
+		return err
+	}
+	return o.goOn(ctx, a, c, workspace, r, "")
+}
+
+// deploy sends the code of the folder if it was changed, unless that would take back what was deployed meanwhile.
+func (b *workbench) deploy(ctx context.Context, a *app, c *client.Client, workspace string) error {
+	began := a.now()
+	p, err := b.project()
+	if err != nil {
+		return err
+	}
+	now, err := digests(b.code(), p.bundle.Files)
+	if err != nil {
+		return err
+	}
+	changed := changedFiles(b.Files, now)
+	if len(changed) == 0 {
+		a.say("No file in %s was changed, so nothing is deployed: the run goes on with the current version of %s.", shownDir(b.code()), b.Deployment)
+		return nil
+	}
+	all, err := c.Deployments(ctx, workspace)
+	if err != nil {
+		return fmt.Errorf("failed to get the deployments: %w", err)
+	}
+	current := all.Value[b.Deployment]
+	if key := versionOf(current, current.Version).Bundle; key != b.Bundle && key != p.bundle.Key {
+		return &hintError{fmt.Errorf("version %d of %s has other code than this folder began with, and your change would take that back", current.Version, b.Deployment),
+			fmt.Sprintf("move the folder away, fetch the step with 'coflux fix %s --current', and change %s there", b.Word, strings.Join(changed, ", "))}
+	}
+	a.seenVersions().note(workspace, b.Deployment, current.Version)
+	d, err := (&deployOptions{last: current.Version, script: b.Script}).deploy(ctx, a, c, workspace, p)
+	if err != nil {
+		return err
+	}
+	b.Bundle, b.Files = p.bundle.Key, now
+	if err := b.save(); err != nil {
+		return err
+	}
+	shown := *a
+	shown.stdout = a.stderr
+	if b.Script {
+		a.say("Deployed %s %d.", d.Name, d.Version)
+	} else if err := shown.printDeployment(d, a.now().Sub(began)); err != nil {
+		return err
+	}
+	a.say("Copy your change to the project, or its next deployment takes it back: %s", strings.Join(changed, ", "))
+	return nil
+}
+
+// project packs the code. Files that were fetched stay in it, although .gitignore may name them.
+func (b *workbench) project() (*project, error) {
+	if b.Script {
+		return readScript(filepath.Join(b.code(), b.Modules[0]+".py"))
+	}
+	const most = 1 << 40 // it was accepted before
+	p, err := readProject(b.code(), b.Deployment, most)
+	if err != nil {
+		return nil, err
+	}
+	files := slices.Clone(p.bundle.Files)
+	for name := range b.Files {
+		if _, err := os.Lstat(filepath.Join(b.code(), name)); err == nil {
+			files = append(files, name)
+		}
+	}
+	slices.Sort(files)
+	p.bundle, err = bundle.Pack(b.code(), bundle.Options{Only: slices.Compact(files), MaxSize: most})
+	return p, err
+}
+
+func changedFiles(before, now map[string]string) (changed []string) {
+	for _, files := range []map[string]string{before, now} {
+		for name := range files {
+			if before[name] != now[name] {
+				changed = append(changed, name)
+			}
+		}
+	}
+	slices.Sort(changed)
+	return slices.Compact(changed)
+}
+
+// versionOf gives a version of a deployment, which is empty if it is not kept.
+func versionOf(d client.Deployment, number int) client.DeploymentVersion {
+	for _, v := range d.Versions {
+		if v.Version == number {
+			return v
+		}
+	}
+	return client.DeploymentVersion{}
+}

@@ -1,0 +1,127 @@
+package main
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tidwall/gjson"
+)
+
+const brokenShop = `import dataclasses, datetime, time
+from coflux import asset, task, workflow
+
+@dataclasses.dataclass
+class Row:
+    amount: str
+
+@task
+def fetch(n):
+    with open(EFFECTS, "a") as file:
+        file.write("x")
+    return Row(f"{n},5")
+
+@task
+def keep():
+    with open("factor", "w") as file:
+        file.write("10")
+    return asset()
+
+@task
+def total(rows, more, files):
+    files.restore()
+    return int(open("factor").read()) * sum(float(row.amount) for row in [*rows, more.result()])
+
+@workflow(durable=True)
+def report():
+    return total(fetch.map(range(2)), fetch.submit(2), keep())
+
+@task
+def charge(who, day: datetime.date):
+    return f"{who} {100 // (day.year - 2026)}"
+
+@workflow()
+def idle(seconds: int = 600):
+    time.sleep(seconds)
+
+@workflow()
+def collect():
+    fetch(3)
+    return charge("ann", datetime.date(2026, 1, 1))
+`
+
+// TestRepairOnARealNode mends the code of one run, and the steps of others.
+func TestRepairOnARealNode(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	write := func(name, text string) {
+		t.Helper()
+		file := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(file, []byte(strings.ReplaceAll(text, "EFFECTS", `"`+filepath.Join(dir, "effects")+`"`)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("served/flows.py", "from coflux import workflow\n@workflow()\ndef nothing(): pass\n")
+	write("shop/shop.py", brokenShop)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	dev, out, errs := plainApp()
+	ended := make(chan int, 1)
+	go func() {
+		ended <- dev.main(ctx, []string{"dev", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
+	}()
+	host := waitForHost(t, ended, out, errs)
+	see := func(status int, want string, args ...string) {
+		t.Helper()
+		a, out, errs := plainApp()
+		if got := a.main(t.Context(), append([]string{"--host", host}, args...)); got != status || !strings.Contains(out.String()+errs.String(), want) {
+			t.Errorf("coflux %s: status %d, want %d and %q:\n%s%s", strings.Join(args, " "), got, status, want, out, errs)
+		}
+	}
+	fail := func(workflow string) string {
+		t.Helper()
+		id := gjson.Get(run(t, host, "submit", "--no-wait", "-o", "json", workflow), "runId").String()
+		see(1, "Error", "runs", "inspect", "--wait", id)
+		return id
+	}
+	run(t, host, "deploy", filepath.Join(dir, "shop"))
+
+	id, stale := fail("shop/report"), fail("shop/report")
+	mended := strings.Replace(brokenShop, "float(row.amount)", `float(row.amount.replace(",", "."))`, 1)
+	see(1, "could not convert string to float: '0,5'", "fix", id, "--dir", dir)
+	write("fix-"+id+"/code/shop.py", mended)
+	see(0, "total returned 45.0", "fix", "--dir", filepath.Join(dir, "fix-"+id, "code"))
+	see(0, "takes it back: shop.py", "fix", id, "--dir", dir, "--done")
+	see(0, "45", "runs", "result", id)
+	see(0, "report returned 45.0", "fix", stale+":1", "--current", "--dir", dir)
+	if effects, _ := os.ReadFile(filepath.Join(dir, "effects")); len(effects) != 6 {
+		t.Errorf("fetch has run %d times for two runs", len(effects))
+	}
+	see(0, "version 2 of shop is current by now", "fix", stale, "--dir", dir, "--no-run")
+	write("fix-"+stale+"/code/shop.py", mended+"# another change\n")
+	see(2, "would take that back", "fix", stale, "--dir", dir, "--done")
+
+	id = gjson.Get(run(t, host, "submit", "--no-wait", "-o", "json", "shop/idle"), "runId").String()
+	see(0, "goes on", "runs", "repair", id+":1", "--arg", "seconds=0")
+	if got := run(t, host, "runs", "inspect", id); !strings.Contains(got, "arguments added") || strings.Contains(got, "loss") {
+		t.Errorf("a run that was repaired before it ended: %s", got)
+	}
+
+	id = fail("shop/collect")
+	see(2, "neither durable nor memoised: fetch", "runs", "repair", id, "--value", "paid")
+	see(0, "goes on", "runs", "repair", id, "--value", "paid", "--note", "by phone", "--yes")
+	see(0, "result handed in: by phone", "runs", "inspect", id)
+	see(0, "paid", "runs", "result", id)
+	id = fail("shop/collect")
+	see(0, "goes on", "runs", "repair", id+":charge", "--arg", "1=007", "--arg", "2=2030-01-01", "--yes")
+	see(0, "007 25", "runs", "result", id)
+	cancel()
+	if code := <-ended; code != 0 {
+		t.Errorf("status %d: %s", code, errs.String())
+	}
+}

@@ -1,0 +1,276 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/bundle"
+	"github.com/coflux-mesh/coflux/node/environment"
+	"github.com/coflux-mesh/coflux/pyexec/interpreter"
+	"github.com/coflux-mesh/coflux/pyexec/sdk"
+)
+
+const debugText = `"""Runs step %s, %s, with the values that it had in the mesh. Set breakpoints in its code, and debug this file.
+
+The interpreter for it is %s
+"""
+
+import os
+import sys
+
+folder = os.path.dirname(os.path.abspath(__file__))
+sys.path[0] = os.path.join(folder, ".coflux", "sdk")
+
+if __name__ == "__main__":
+    from coflux._bench import main
+
+    main(folder, debugger="--pdb" in sys.argv)
+`
+
+// fetcher fills the folder of a step.
+type fetcher struct {
+	*workbench
+	c         *client.Client
+	workspace string
+	step      brokenStep
+	// ran is the latest attempt that a node has got, or the latest one if there is none.
+	ran *client.Execution
+}
+
+// fetch makes the folder of a step. If that fails, nothing of it is left.
+func (o *fixOptions) fetch(ctx context.Context, a *app, word string) (_ *workbench, err error) {
+	f := &fetcher{}
+	if f.c, f.workspace, err = a.workspace(ctx); err != nil {
+		return nil, err
+	}
+	if f.step, err = a.stepToRepair(ctx, f.c, f.workspace, word); err != nil {
+		return nil, err
+	}
+	attempt, latest := f.step.Latest()
+	for f.ran = latest; attempt > 0; attempt-- {
+		if x := f.step.Executions[strconv.Itoa(attempt)]; x != nil && x.Node != nil {
+			f.ran = x
+			break
+		}
+	}
+	dir, err := filepath.Abs(filepath.Join(o.dir, benchName(word)))
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return nil, fmt.Errorf("cannot make the folder for the step: %w", err)
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, os.RemoveAll(dir))
+		}
+	}()
+	f.workbench = &workbench{dir: dir, Word: word, Step: f.step.id(), Workspace: a.opts.workspace, Differences: []string{}}
+	show := a.progress()
+	defer show("")
+	show("fetching the code")
+	spec, err := f.fetchCode(ctx, o.current)
+	if err != nil {
+		return nil, err
+	}
+	show("installing the packages")
+	if err := f.fetchPython(ctx, o.python, spec); err != nil {
+		return nil, err
+	}
+	show("fetching the values")
+	if err := f.fetchValues(ctx); err != nil {
+		return nil, err
+	}
+	script := fmt.Sprintf(debugText, f.Step, f.step.Target, filepath.ToSlash(f.Python))
+	if err := errors.Join(os.CopyFS(f.own("sdk"), sdk.Files), os.WriteFile(filepath.Join(dir, debugScript), []byte(script), 0o644),
+		os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o644), // so that neither Git nor a deployment of the project around it takes the folder
+		f.save()); err != nil {
+		return nil, err
+	}
+	show("")
+	a.say("Fetched step %s, %s, into %s.", f.Step, callText(f.step.Step), shownDir(dir))
+	return f.workbench, nil
+}
+
+func (f *fetcher) differs(format string, args ...any) {
+	f.Differences = append(f.Differences, fmt.Sprintf(format, args...))
+}
+
+// fetchCode unpacks the deployed code, and gives the description of its packages, nil if it has none.
+func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage, error) {
+	if f.ran.Deployment == nil && f.ran.Files != "" {
+		f.Code = filepath.Dir(f.dir)
+		f.Path = bundle.SearchPath(f.Code)
+		f.differs("%s was not deployed, so the mesh cannot send it: the code is that in %s", f.step.Module, f.Code)
+		return nil, nil
+	}
+	all, err := f.c.Deployments(ctx, f.workspace)
+	if err != nil {
+		return nil, fmt.Errorf("failed to get the deployments: %w", err)
+	}
+	for name, d := range all.Value {
+		if slices.Contains(d.Modules, f.step.Module) {
+			f.Deployment = name
+		}
+	}
+	if f.ran.Deployment != nil && (!current || f.Deployment == "") {
+		f.Deployment = f.ran.Deployment.Name
+	}
+	d := all.Value[f.Deployment]
+	v := versionOf(d, d.Version)
+	switch ran := f.ran.Deployment; {
+	case v.Bundle == "":
+		return nil, fmt.Errorf("the mesh does not have the code of %s: no deployment has the module", f.step.Module)
+	case ran == nil:
+		f.differs("the version that the step ran with is not kept any more, so this is the current one, %s %d", f.Deployment, v.Version)
+	case current && ran.Version != v.Version:
+		f.differs("this is version %d of %s, and the step ran with version %d", v.Version, f.Deployment, ran.Version)
+	case versionOf(d, ran.Version).Bundle != v.Bundle:
+		f.differs("version %d of %s is current by now, so changes to this one cannot be deployed: --current fetches that", v.Version, f.Deployment)
+		fallthrough
+	default:
+		v = versionOf(d, ran.Version)
+	}
+	f.Code, f.Script, f.Modules, f.Bundle = benchCode, d.Script, v.Modules, v.Bundle
+	content, err := f.c.OpenBlob(ctx, v.Bundle)
+	if err != nil {
+		return nil, fmt.Errorf("failed to get the code: %w", err)
+	}
+	defer content.Close()
+	if err := bundle.Unpack(content, f.code()); err != nil {
+		return nil, err
+	}
+	for _, path := range bundle.SearchPath(f.code()) {
+		f.Path = append(f.Path, strings.TrimPrefix(path, f.dir+string(filepath.Separator)))
+	}
+	var names []string
+	err = fs.WalkDir(os.DirFS(f.code()), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		names = append(names, name)
+		return nil
+	})
+	if err == nil {
+		f.Files, err = digests(f.code(), names)
+	}
+	if string(v.Environment) == "null" {
+		return nil, err
+	}
+	return v.Environment, err
+}
+
+// fetchPython chooses an interpreter like that of the node, and installs the packages of the deployment for it.
+func (f *fetcher) fetchPython(ctx context.Context, given string, spec json.RawMessage) error {
+	var node client.Node
+	if nodes, err := f.c.Nodes(ctx); err == nil && f.ran.Node != nil { // without it, only the comparison is missing
+		if i := slices.IndexFunc(nodes.Value.Nodes, func(n client.Node) bool { return n.Name == *f.ran.Node }); i >= 0 {
+			node = nodes.Value.Nodes[i]
+		}
+	}
+	base, _, err := interpreter.Choose(exec.CommandContext, given, nil)
+	if parts := strings.Split(node.Python, "."); given == "" && len(parts) > 2 {
+		if minor := parts[0] + "." + parts[1]; err != nil || !strings.HasPrefix(base.Release(), minor+".") && (spec != nil || base.Venv == "") {
+			if same, _, missing := interpreter.Choose(exec.CommandContext, "python"+minor, nil); missing == nil {
+				base, err = same, nil
+			}
+		}
+	}
+	if err != nil {
+		return err
+	}
+	f.Python = base.Executable
+	if node.Python != "" && node.Python != base.Release() {
+		f.differs("this is Python %s, and %s has %s", base.Release(), node.Name, node.Python)
+	}
+	if node.Platform != "" && node.Platform != base.Platform {
+		f.differs("%s is a Linux machine with %s, and this machine is not", node.Name, node.Platform)
+	}
+	var packages environment.Spec
+	if spec == nil || json.Unmarshal(spec, &packages) != nil {
+		f.differs("the node has its own packages, and here those of %s are used", base.Executable)
+		return nil
+	}
+	if !packages.Fits(base.Release(), base.Platform) {
+		f.differs("the mesh has no packages for this machine and its Python, so those of %s are used: install what %s names", base.Executable, packages.From)
+		return nil
+	}
+	f.Python, err = environment.Prepare(ctx, base, thisUser{}, spec, f.own("python"), func(ctx context.Context, key, path string) error {
+		return f.download(ctx, filepath.Dir(path), map[string]client.AssetFile{filepath.Base(path): {BlobKey: key}})
+	})
+	return err
+}
+
+// thisUser installs packages with the rights of the command.
+type thisUser struct{}
+
+func (thisUser) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
+	return exec.CommandContext(ctx, program, args...)
+}
+func (thisUser) MakeDir(dir string) error { return os.Mkdir(dir, 0o755) }
+func (thisUser) Remove(dir string) error  { return os.RemoveAll(dir) }
+
+func (f *fetcher) download(ctx context.Context, dir string, files map[string]client.AssetFile) error {
+	d, err := newDownload(dir, true, f.c)
+	if err != nil {
+		return err
+	}
+	defer d.close()
+	return d.all(ctx, slices.Sorted(maps.Keys(files)), files, func(string) {})
+}
+
+// fetchValues stores the values of the step with all their blobs and files, so that it runs without the mesh.
+func (f *fetcher) fetchValues(ctx context.Context) error {
+	doc, err := f.c.StepValues(ctx, f.workspace, f.step.run, strconv.Itoa(f.step.StepNumber))
+	if err != nil {
+		return fmt.Errorf("failed to get the values of the step: %w", err)
+	}
+	all := slices.Concat(doc.Value.Arguments, slices.Collect(maps.Values(doc.Value.Results)))
+	for _, call := range doc.Value.Calls {
+		all = append(append(all, call.Arguments...), call.Result)
+	}
+	blobs, assets := map[string]client.AssetFile{}, map[string]client.Asset{}
+	for _, exact := range all {
+		var value client.Value
+		if err := json.Unmarshal(exact.Value, &value); err != nil {
+			return fmt.Errorf("decode a value of the step: %w", err)
+		}
+		blobs[value.Key] = client.AssetFile{BlobKey: value.Key}
+		for _, ref := range value.References {
+			blobs[ref.BlobKey] = client.AssetFile{BlobKey: ref.BlobKey}
+			if _, known := assets[ref.AssetID]; known || ref.AssetID == "" {
+				continue
+			}
+			asset, err := f.c.Asset(ctx, ref.AssetID)
+			if err != nil {
+				return fmt.Errorf("failed to get the files of the step: %w", err)
+			}
+			assets[ref.AssetID] = asset.Value
+			for _, file := range asset.Value.Entries {
+				blobs[file.BlobKey] = file
+			}
+		}
+	}
+	delete(blobs, "")
+	if slices.ContainsFunc(all, func(v client.ExactValue) bool { return v.Masked }) {
+		f.differs("some values have *** in place of a secret")
+	}
+	if len(f.ran.Children) > len(doc.Value.Calls) || doc.Value.Cut {
+		f.differs("%d of its calls give their recorded results, and all others run on this machine", len(doc.Value.Calls))
+	}
+	if len(f.step.Checkpoints) > 0 {
+		f.differs("it begins without its checkpoints")
+	}
+	return errors.Join(f.download(ctx, f.own("blobs"), blobs), writePrivate(f.own("values.json"), json.RawMessage(doc.Raw)), writePrivate(f.own("assets.json"), assets))
+}

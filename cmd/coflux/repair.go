@@ -1,0 +1,264 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const repairHelp = `
+Without a step, this repairs the one that has made the run fail. Values are written as for submit. The run shows who has repaired it, with the note.
+
+  coflux runs repair RUN:charge --value '{"paid": true}' --note 'the bank confirmed it by phone'
+  coflux runs repair RUN:load --arg 2=2026-12-01
+
+--arg names an argument by its position, from 1, and that of a workflow also by its name. The others stay as they were.
+
+A workflow that has failed goes on with the repaired step. If it is not durable, its other steps run again: the command names them and asks first.
+`
+
+// goOnOptions say how a run goes on after a repair.
+type goOnOptions struct {
+	note        string
+	yes, noWait bool
+}
+
+func (o *goOnOptions) AddFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.note, "note", "", "show this `TEXT` in the run, to say why")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask before steps that have succeeded run again")
+	f.BoolVar(&o.noWait, "no-wait", false, "do not wait for the end of the run")
+}
+
+// runsRepairOptions give a step other arguments, or a result.
+type runsRepairOptions struct {
+	goOnOptions
+	value string
+	named []string
+	alone bool
+	flags *pflag.FlagSet
+}
+
+func (o *runsRepairOptions) AddFlags(f *pflag.FlagSet) {
+	o.flags = f
+	f.StringVar(&o.value, "value", "", "hand in this `VALUE` as the result of the step, instead of running it")
+	f.StringArrayVarP(&o.named, "arg", "a", nil, "run the step with another argument, `POSITION=VALUE` (repeatable)")
+	f.BoolVar(&o.alone, "alone", false, "do not let the workflow go on yet, because other steps need a repair, too")
+	o.goOnOptions.AddFlags(f)
+}
+
+func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) error {
+	if o.flags.Changed("value") == (len(o.named) > 0) {
+		return &hintError{errors.New("give either --value or --arg"), "'coflux fix RUN' helps to repair the code"}
+	}
+	c, workspace, err := a.workspace(ctx)
+	if err != nil {
+		return err
+	}
+	found, err := a.stepToRepair(ctx, c, workspace, args[0])
+	if err != nil {
+		return err
+	}
+	r := client.RepairRequest{Step: found.id(), Note: o.note, Alone: o.alone}
+	if len(o.named) > 0 {
+		r.Arguments, err = replacedArguments(ctx, c, workspace, found.Step, o.named)
+	} else if r.Result, err = typedText(o.value, client.Parameter{}); err != nil {
+		err = fmt.Errorf("--value is not JSON: %w", err)
+	}
+	if err != nil {
+		return err
+	}
+	if err := o.agree(ctx, a, c, workspace, &r); err != nil {
+		return err
+	}
+	return o.goOn(ctx, a, c, workspace, r, "Repaired step "+found.id()+", "+found.Target+".")
+}
+
+// replacedArguments are JSON texts by position. An argument that was a text stays one, also if it looks like a number.
+func replacedArguments(ctx context.Context, c *client.Client, workspace string, step *client.Step, given []string) (map[string]string, error) {
+	named, err := namedTexts(given)
+	if err != nil {
+		return nil, err
+	}
+	parameters, _ := registered(ctx, c, workspace, step.Module, step.Target) // tasks have none
+	texts := map[string]string{}
+	for name, typed := range named {
+		position, err := strconv.Atoi(name)
+		if err != nil {
+			position = 1 + slices.IndexFunc(parameters, func(p client.Parameter) bool { return p.Name == name })
+		}
+		if position < 1 {
+			return nil, &hintError{fmt.Errorf("the mesh knows no parameter %s of %s", name, step.Target), "give its position, from 1, as in --arg 1=VALUE. The call was " + callText(step)}
+		}
+		var parameter client.Parameter
+		if position <= len(parameters) {
+			parameter = parameters[position-1]
+		} else if position <= len(step.Arguments) && strings.HasPrefix(string(step.Arguments[position-1].Data), `"`) {
+			parameter.Annotation = new("str")
+		}
+		if texts[strconv.Itoa(position)], err = typedText(typed, parameter); err != nil {
+			return nil, fmt.Errorf("--arg %s is not JSON: %w", name, err)
+		}
+	}
+	return texts, nil
+}
+
+// agree finds out whether a repair would be refused, and asks the user if steps would run again.
+func (o *goOnOptions) agree(ctx context.Context, a *app, c *client.Client, workspace string, r *client.RepairRequest) error {
+	patient, cancel := context.WithTimeout(ctx, submitPatience)
+	defer cancel()
+	trial := *r
+	trial.Check = true
+	_, err := c.RepairStep(patient, workspace, trial)
+	if !client.IsCode(err, client.CodeWouldRepeat) {
+		return err
+	}
+	a.say("warning: %s", sentence(err))
+	if r.Repeat = true; o.yes {
+		return nil
+	}
+	return a.askUser("run them again")
+}
+
+// goOn sends a repair, and waits for the run.
+func (o *goOnOptions) goOn(ctx context.Context, a *app, c *client.Client, workspace string, r client.RepairRequest, did string) error {
+	patient, cancel := context.WithTimeout(ctx, submitPatience)
+	defer cancel()
+	got, err := c.RepairStep(patient, workspace, r)
+	if err != nil {
+		return err
+	}
+	switch {
+	case got.GoesOn != "":
+		a.say("%s", strings.TrimSpace(did+" Run "+got.GoesOn+" goes on."))
+	case r.Alone:
+		a.say("%s Its workflow goes on with the next repair without --alone.", did)
+	default:
+		a.say("%s", strings.TrimSpace(did+" Its caller has not failed, so it is not run again."))
+	}
+	if o.noWait && a.json() {
+		return a.printJSONValue(got)
+	}
+	if o.noWait {
+		return nil
+	}
+	if got.GoesOn != "" {
+		return a.waitRun(ctx, c, workspace, got.GoesOn, nil)
+	}
+	e, err := parseExecution(got.ExecutionID)
+	if err != nil {
+		return err
+	}
+	return a.waitStep(ctx, c, workspace, e)
+}
+
+// brokenStep is a step with the run that it belongs to.
+type brokenStep struct {
+	*client.Step
+	run string
+}
+
+func (s brokenStep) id() string { return s.run + ":" + strconv.Itoa(s.StepNumber) }
+
+// stepToRepair finds the step that a word names. Of a run, that is the innermost one from which its failure comes, also in a workflow that it has called.
+func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, word string) (brokenStep, error) {
+	e, err := a.executionOf(ctx, c, workspace, word)
+	if err != nil {
+		return brokenStep{}, err
+	}
+	if e.attempt != 0 {
+		return brokenStep{}, fmt.Errorf("%q names an attempt: give RUN or RUN:STEP", word)
+	}
+	for run := e.run; ; {
+		doc, err := c.Run(ctx, workspace, run)
+		if err != nil {
+			return brokenStep{}, fmt.Errorf("failed to get run: %w", err)
+		}
+		step := doc.Value.Steps[run+":"+strconv.Itoa(max(e.step, 1))]
+		switch {
+		case step == nil:
+			return brokenStep{}, notFound(fmt.Sprintf("run %s has no step %d", run, e.step))
+		case e.step != 0:
+			return brokenStep{step, run}, nil
+		case failureOf(step) == nil:
+			return brokenStep{}, &hintError{fmt.Errorf("run %s has not failed", run), fmt.Sprintf("name one of its steps, as in %s:2. 'coflux runs inspect %[1]s' shows them", run)}
+		}
+		for cause := step; cause != nil; cause = causeOf(&doc.Value, cause) {
+			step = cause
+		}
+		_, x := step.Latest()
+		if x.Result.Type != "spawned" {
+			return brokenStep{step, run}, nil
+		}
+		run, _, _ = strings.Cut(x.Result.Execution.ExecutionID, ":")
+	}
+}
+
+// failureOf is the outcome of a step that has failed for good, nil for any other step.
+func failureOf(s *client.Step) *client.Result {
+	_, x := s.Latest()
+	if x == nil {
+		return nil
+	}
+	r := x.Result
+	for r != nil && r.Execution != nil {
+		r = r.Result
+	}
+	if r == nil || r.Open() || r.OK() {
+		return nil
+	}
+	return r
+}
+
+// causeOf is the call of a failed step whose failure it has passed on, nil if it has failed by itself.
+func causeOf(doc *client.Run, s *client.Step) *client.Step {
+	own := failureOf(s).Error
+	_, x := s.Latest()
+	for _, child := range x.Children {
+		step := doc.Steps[child.StepID]
+		if step == nil || own == nil || step.StepNumber <= s.StepNumber {
+			continue
+		}
+		switch r := failureOf(step); {
+		case r == nil:
+		case r.Error != nil && r.Error.Type == own.Type && r.Error.Message == own.Message:
+			return step
+		case (r.Error == nil || r.Error.Type == "internal") && strings.HasPrefix(own.Type, "coflux."): // a timeout, a crash or a loss
+			return step
+		}
+	}
+	return nil
+}
+
+// latestRepair says what a person has last done to a step, "" for nothing.
+func latestRepair(s *client.Step) string {
+	for attempt, _ := s.Latest(); attempt > 1; attempt-- {
+		if e := s.Executions[strconv.Itoa(attempt)]; e != nil && e.Repair != nil {
+			return repairText(e)
+		}
+	}
+	return ""
+}
+
+func repairText(e *client.Execution) string {
+	text := "repaired"
+	switch r := e.Repair; {
+	case r.HandedIn:
+		text = "result handed in"
+	case r.Before != "":
+		text = "arguments changed from " + r.Before
+	case len(r.Arguments) > 0:
+		text = "arguments added"
+	}
+	if e.CreatedBy != nil {
+		text += " by " + cmp.Or(e.CreatedBy.Name, e.CreatedBy.ExternalID)
+	}
+	return strings.TrimSuffix(text+": "+oneLine(e.Repair.Note), ": ")
+}

@@ -1,0 +1,184 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/brief"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// repairStep gives a step other arguments or a result, or goes on with the current code.
+func (s *Server) repairStep(w http.ResponseWriter, r *http.Request) error {
+	b, err := readBody(w, r)
+	if err != nil {
+		return err
+	}
+	q := &scheduler.RepairStep{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Step: b.required("stepId", plainText, 200)}
+	var texts map[string]string
+	var result *string
+	b.into("arguments", &texts)
+	b.into("result", &result)
+	b.into("note", &q.Note)
+	b.into("alone", &q.Alone)
+	b.into("repeat", &q.Repeat)
+	b.into("check", &q.Check)
+	given := map[int]argument{} // by position from 1; 0 is the result
+	read := func(position int, field, text string) {
+		if given[position] = parseArgument(b, field, []string{"json", text}); len(given[position].beside.References) > 0 {
+			b.takes(field, "a plain value, without files")
+		}
+	}
+	for key, text := range texts {
+		if position, err := strconv.Atoi(key); err != nil || position < 1 {
+			b.takes("arguments", `JSON texts by their position from 1, as in {"2": "7"}`)
+		} else {
+			read(position, "arguments."+key, text)
+		}
+	}
+	if result != nil {
+		read(0, "result", *result)
+	}
+	if err := b.err(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), readTime)
+	defer cancel()
+	if err := s.checkWorkspace(ctx, r, q.Workspace); err != nil {
+		return err
+	}
+	for position, a := range given {
+		value, err := s.store(ctx, a)
+		switch {
+		case err != nil:
+			return err
+		case position == 0:
+			q.Result = &value
+		default:
+			q.Arguments = append(q.Arguments, state.Argument{Index: position - 1, Value: value})
+		}
+	}
+	slices.SortFunc(q.Arguments, func(a, b state.Argument) int { return cmp.Compare(a.Index, b.Index) })
+	answer, err := s.decideOnce(w, r, q, &q.RequestID)
+	if err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, client.Repaired{ExecutionID: answer.ExecutionID, GoesOn: answer.RunID})
+	return nil
+}
+
+func newRepairDoc(r *state.Repair) *client.Repair {
+	if r == nil {
+		return nil
+	}
+	doc := &client.Repair{HandedIn: r.HandedIn, Note: r.Note}
+	var before []state.Value
+	for _, a := range r.Former {
+		if doc.Arguments = append(doc.Arguments, a.Index+1); len(a.Value.Data) > 0 || a.Value.BlobKey != "" {
+			before = append(before, a.Value)
+		}
+	}
+	doc.Before = brief.Arguments(before)
+	return doc
+}
+
+// mostValues is how many calls and results stepValues gives.
+const mostValues = 1000
+
+// stepValues gives what a step needs to run on another machine.
+func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) error {
+	v, run, err := s.seenRun(w, r)
+	if err != nil {
+		return err
+	}
+	number, _ := strconv.Atoi(r.PathValue("step")) // there is no step 0
+	step := v.Step(state.StepID{Run: run.ID, Number: number})
+	if step == nil {
+		return notFound("step", r.PathValue("step"))
+	}
+	var latest *state.Execution
+	for e := range v.Attempts(step.ID()) {
+		if run.shows(e) {
+			latest = e
+		}
+	}
+	if latest == nil {
+		return notFound("step", r.PathValue("step"))
+	}
+	g := gatherer{v: v, run: run, doc: client.StepValues{Module: step.Module, Target: step.Target, Outside: latest.Tier == state.TierRoot || step.Edited, Items: step.Items,
+		ScheduledAt: run.ScheduledAt, Zone: run.Zone, Calls: []client.FinishedCall{}, Results: map[string]client.ExactValue{}}}
+	g.doc.Arguments = g.values(step.Arguments)
+	for _, child := range newChildDocs(v, latest.ID()) {
+		id, _ := state.ParseStepID(child.StepID)
+		call, e := v.Step(id), v.LatestAttempt(id)
+		if call == nil || e == nil || call.Items > 0 || !run.shows(e) {
+			continue
+		}
+		if result := scheduler.Outcome(v, e.ID()); result != nil && result.Value != nil && g.hasRoom() {
+			finished := client.FinishedCall{Module: call.Module, Target: call.Target, Arguments: g.values(firstArguments(v, call)), Result: g.value(result.Value)}
+			g.doc.Calls = append(g.doc.Calls, finished)
+		}
+	}
+	writeJSON(w, http.StatusOK, g.doc)
+	return nil
+}
+
+// firstArguments are those with which a step was called, before any repair.
+func firstArguments(v *state.View, s *state.Step) []state.Value {
+	arguments := slices.Clone(s.Arguments)
+	for _, e := range slices.Backward(slices.Collect(v.Attempts(s.ID()))) {
+		if e.Repair == nil {
+			continue
+		}
+		for _, a := range slices.Backward(e.Repair.Former) {
+			if arguments[a.Index] = a.Value; len(a.Value.Data) == 0 && a.Value.BlobKey == "" {
+				arguments = arguments[:a.Index]
+			}
+		}
+	}
+	return arguments
+}
+
+// gatherer collects values, with those behind their handles.
+type gatherer struct {
+	v   *state.View
+	run seenRun
+	doc client.StepValues
+}
+
+func (g *gatherer) hasRoom() bool {
+	g.doc.Cut = g.doc.Cut || len(g.doc.Calls)+len(g.doc.Results) >= mostValues
+	return !g.doc.Cut
+}
+
+func (g *gatherer) values(all []state.Value) []client.ExactValue {
+	out := []client.ExactValue{}
+	for i := range all {
+		out = append(out, g.value(&all[i]))
+	}
+	return out
+}
+
+func (g *gatherer) value(value *state.Value) client.ExactValue {
+	for _, ref := range value.References {
+		id, ok := state.ParseExecutionID(ref.ID)
+		if _, known := g.doc.Results[ref.ID]; known || !ok || ref.Kind != state.KindExecution {
+			continue
+		}
+		if e := g.v.Execution(id); e == nil || !g.run.shows(e) {
+			continue
+		}
+		if result := scheduler.Outcome(g.v, id); result != nil && result.Value != nil && g.hasRoom() {
+			g.doc.Results[ref.ID] = client.ExactValue{} // values may refer to each other
+			g.doc.Results[ref.ID] = g.value(result.Value)
+		}
+	}
+	text, _ := json.Marshal(newValueDoc(g.v, value)) // never fails
+	return client.ExactValue{Value: text, Exact: value.Exact, Masked: value.Sealed != nil}
+}

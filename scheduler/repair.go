@@ -1,0 +1,299 @@
+package scheduler
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+const (
+	// CodeWouldRepeat: a repair would run steps again that have succeeded, and the request does not allow that.
+	CodeWouldRepeat = "would_repeat"
+	// maxNote is how many characters the note of a repair has.
+	maxNote = 500
+	// maxCallers is how many callers above a step a repair runs again.
+	maxCallers = 100
+)
+
+// RepairStep mends a step, and runs its callers again that have failed, up to the outermost workflow. They find the mended step in place of their call.
+//
+// With neither Arguments nor Result, the code was mended: the caller of a failed step is run again with the current version, and calls it anew.
+type RepairStep struct {
+	// RequestID is a ULID: a repeat with the same one is answered alike.
+	RequestID       string
+	Workspace, Step string
+	// Arguments replace some of those of the step, for this attempt and all later ones.
+	Arguments []state.Argument
+	// Result is handed in instead of running the step.
+	Result *state.Value
+	Note   string
+	// Alone leaves the workflow as it is. Tasks between it and the step are run again.
+	Alone bool
+	// Repeat allows that steps run again which have succeeded.
+	Repeat bool
+	// Check only says whether the request would be refused.
+	Check bool
+}
+
+func (r *RepairStep) byHand() bool { return len(r.Arguments) > 0 || r.Result != nil }
+
+// decide answers with the new attempt, and with the outermost run that goes on, "" if no workflow was run again.
+func (r *RepairStep) decide(d *decision) (Answer, error) {
+	if known, err := d.seen(r.RequestID); known != "" || err != nil {
+		execution, run, _ := strings.Cut(known, " ")
+		return Answer{ExecutionID: execution, RunID: run}, err
+	}
+	chain, err := r.chain(d)
+	if err != nil {
+		return Answer{}, err
+	}
+	if err := r.check(d, chain); err != nil || r.Check {
+		return Answer{}, err
+	}
+	var answer Answer
+	var below *state.Execution
+	for i, old := range chain {
+		step := *d.Step(old.ID().StepID())
+		if step.MemoKey == "" && step.Parent != "" && (r.byHand() || i < len(chain)-1) {
+			step.MemoKey = repairedKey(step.Module, step.Target, step.Arguments)
+		}
+		var repair *state.Repair
+		if i == 0 && (r.byHand() || r.Note != "" || old.Result == nil) {
+			repair = r.mend(&step)
+		}
+		d.Put(&step)
+		e := d.nextByHand(&step, old)
+		e.Repair = repair
+		switch {
+		case i == 0 && r.Result != nil:
+			e.CacheKey, e.DeferKey, e.Wait = "", "", state.WaitNone // it is no result of the code, so other runs do not get it
+			d.end(e, &state.Result{Type: state.ResultValue, Value: r.Result}, nil, 0)
+		case below != nil && below.Run != e.Run:
+			e.Wait = state.WaitNone
+			d.end(e, &state.Result{Type: state.ResultSpawned, Link: below.ID().String()}, nil, 0)
+		default:
+			d.queue(e, 0)
+		}
+		d.supersede(old, e)
+		if below = e; i == 0 {
+			answer.ExecutionID = e.ID().String()
+		}
+		if e.Step == 1 {
+			answer.RunID = e.Run
+		}
+	}
+	d.remember(r.RequestID, answer.ExecutionID+" "+answer.RunID)
+	return answer, nil
+}
+
+// chain gives the latest attempts of the steps that get another one, the innermost first.
+func (r *RepairStep) chain(d *decision) ([]*state.Execution, error) {
+	id, ok := state.ParseStepID(r.Step)
+	if !ok {
+		return nil, &Error{Code: CodeBadRequest, Message: strconv.Quote(r.Step) + " is not the id of a step", Details: map[string]string{"stepId": "invalid"}}
+	}
+	if err := d.present(r.Workspace, id.Run); err != nil {
+		return nil, err
+	}
+	if _, err := d.workspace(r.Workspace); err != nil {
+		return nil, err
+	}
+	e := d.LatestAttempt(id)
+	if run := d.Run(id.Run); run == nil || e == nil || run.Workspace != r.Workspace {
+		return nil, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
+	}
+	var chain []*state.Execution
+	for {
+		if e.Workspace != r.Workspace {
+			return nil, refuse(CodeBadRequest, "step %s was last run in another workspace: run it again in this one first", e.ID().StepID())
+		}
+		chain = append(chain, e)
+		if e.Step == 1 {
+			if err := d.present(r.Workspace, state.RunOf(d.Run(e.Run).Parent)); err != nil {
+				return nil, err
+			}
+		}
+		caller := parentOf(&d.View, e.ID().StepID())
+		if caller == nil || r.Alone && (caller.Step == 1 || e.Step == 1) {
+			break
+		}
+		e = d.LatestAttempt(caller.ID().StepID())
+		if outcome := Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue {
+			break
+		}
+		if len(chain) > maxCallers {
+			return nil, refuse(CodeTooLarge, "step %s has more than %d callers above it: repair one that is further up", r.Step, maxCallers)
+		}
+	}
+	if !r.byHand() && len(chain) > 1 && chain[0].Step != 1 && chain[0].Result != nil {
+		chain = chain[1:] // the mistake may have been in its arguments
+	}
+	return chain, nil
+}
+
+func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
+	first := chain[0]
+	step := d.Step(first.ID().StepID())
+	switch called := d.spawned(first); {
+	case len(r.Arguments) > 0 && r.Result != nil:
+		return refuse(CodeBadRequest, "give either other arguments or a result")
+	case utf8.RuneCountInString(r.Note) > maxNote:
+		return refuse(CodeBadRequest, "a note has at most %d characters", maxNote)
+	case r.byHand() && step.Items > 0:
+		return refuse(CodeBadRequest, "step %s is a batch of %d calls, which cannot be given arguments or a result by hand", r.Step, step.Items)
+	case called != nil && Outcome(&d.View, first.ID()) == nil:
+		return refuse(CodeBadRequest, "step %s goes on as run %s: repair %[2]s:1 instead", r.Step, called.Run)
+	}
+	count := len(step.Arguments)
+	for _, a := range r.Arguments {
+		if a.Index < 0 || a.Index > count {
+			return refuse(CodeBadRequest, "step %s has %d arguments, so there is no place for argument %d", r.Step, len(step.Arguments), a.Index+1)
+		}
+		count = max(count, a.Index+1)
+	}
+	for i, e := range chain {
+		if caller := parentOf(&d.View, e.ID().StepID()); caller != nil && d.underCancel(caller) {
+			return refuse(CodeCancelled, "step %s is being cancelled through an ancestor: repair it when that is done", r.Step)
+		}
+		if s := d.Step(e.ID().StepID()); r.byHand() && (i < len(chain)-1 || r.Alone) && s.Parent != "" && (s.MemoKey == "" || wasRepaired(s)) && refersToCalls(s) {
+			return &Error{Code: CodeBadRequest, Message: "the workflow is not durable, and has passed handles to step " + s.ID().String() + ", so it would not find the repaired step again",
+				Hint: "repair a step above it, such as the workflow itself, " + s.Run + ":1"}
+		}
+	}
+	if again := r.repeated(d, chain); len(again) > 0 && !r.Repeat {
+		return &Error{Code: CodeWouldRepeat, Message: "these steps have succeeded and would run again, because they are neither durable nor memoised: " + namesText(again)}
+	}
+	return nil
+}
+
+// repeated counts by target the calls of the chain that have succeeded, or still may, and that its next attempts would not find.
+func (r *RepairStep) repeated(d *decision, chain []*state.Execution) map[string]int {
+	again, inChain := map[string]int{}, map[state.StepID]bool{}
+	for _, e := range chain {
+		inChain[e.ID().StepID()] = true
+	}
+	for i, e := range chain {
+		if i == 0 && r.Result != nil {
+			continue
+		}
+		if called := d.spawned(e); i == 0 && called != nil { // it becomes a new run, which finds nothing
+			for s := range d.Steps(called.Run) {
+				if last := d.LatestAttempt(s.ID()); last != nil && last.Result != nil && last.Result.Type == state.ResultValue {
+					again[s.Target] += max(s.Items, 1)
+				}
+			}
+		}
+		if e.Result == nil && e.Session == "" { // it waits for a retry, and has called nothing itself
+			if before := retriedBy(&d.View, e); before != nil {
+				e = before
+			}
+		}
+		for s := range d.Children(e.ID()) {
+			outcome := Outcome(&d.View, d.LatestAttempt(s.ID()).ID())
+			if !inChain[s.ID()] && s.MemoKey == "" && (outcome == nil || outcome.Type == state.ResultValue) {
+				again[s.Target] += max(s.Items, 1)
+			}
+		}
+	}
+	return again
+}
+
+// namesText is "fetch (3 times), mail".
+func namesText(counts map[string]int) string {
+	const most = 20
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		if len(parts) == most {
+			return strings.Join(parts, ", ") + " and " + strconv.Itoa(len(counts)-most) + " more"
+		}
+		if counts[name] > 1 {
+			name += " (" + strconv.Itoa(counts[name]) + " times)"
+		}
+		parts = append(parts, name)
+	}
+	return strings.Join(parts, ", ")
+}
+
+// mend gives a step its new arguments, and says what was done.
+func (r *RepairStep) mend(s *state.Step) *state.Repair {
+	repair := &state.Repair{Note: r.Note, HandedIn: r.Result != nil}
+	s.Arguments = slices.Clone(s.Arguments)
+	for _, a := range r.Arguments {
+		former := state.Argument{Index: a.Index}
+		if a.Index < len(s.Arguments) {
+			former.Value, s.Arguments[a.Index] = s.Arguments[a.Index], a.Value
+		} else {
+			s.Arguments = append(s.Arguments, a.Value)
+		}
+		repair.Former = append(repair.Former, former)
+		s.Edited, s.Cache, s.CacheKey, s.DeferKey = true, nil, "", "" // the keys stand for the former arguments
+	}
+	return repair
+}
+
+// nextByHand makes the attempt that a person has asked for, with the current code.
+func (d *decision) nextByHand(s *state.Step, latest *state.Execution) *state.Execution {
+	e := d.newAttempt(s, latest.Workspace, latest.Attempt+1, latest.Tier)
+	e.Lap, e.CreatedBy, e.Expects = latest.Lap, d.creator(), expectsAfter(latest)
+	d.renew(e)
+	if latest.Result == nil {
+		e.Failures = latest.Failures
+	} else {
+		e.Failures = failuresAfter(latest)
+	}
+	return e
+}
+
+// supersede ends an attempt that is not over. Unlike after a cancellation, its callers go on waiting, for the next one.
+func (d *decision) supersede(old, next *state.Execution) {
+	if old = d.Execution(old.ID()); old.Result != nil {
+		d.cancelStreams(old, "the step was repaired")
+		return
+	}
+	d.end(old, &state.Result{Type: state.ResultAbandoned, Reason: "the step was repaired", Retry: next.Attempt}, nil, 0)
+	if next.Repair != nil && next.Repair.HandedIn {
+		d.cancelBelow(d.begunBy(old).ID(), old.Attempt)
+	}
+}
+
+const repairedMark = "repaired "
+
+// repairedKey is the memo key of a repaired step that had none. Later attempts of its callers find it by the arguments with which it was first called.
+func repairedKey(module, target string, arguments []state.Value) string {
+	return repairedMark + argumentsKey(module+":"+target, "", Params{All: true}, arguments)
+}
+
+func wasRepaired(s *state.Step) bool { return strings.HasPrefix(s.MemoKey, repairedMark) }
+
+// refersToCalls tells whether the arguments of a step are different each time that its caller makes its calls anew.
+func refersToCalls(s *state.Step) bool {
+	return len(streamsIn(s.Arguments)) > 0 || slices.ContainsFunc(s.Arguments, func(a state.Value) bool {
+		return slices.ContainsFunc(a.References, func(r state.Reference) bool { return r.Kind != "fragment" && r.Kind != state.KindAsset })
+	})
+}
+
+// repairedFor finds the repaired step that stands in for a call which is not memoised. It stands in for one call of each attempt, so equal calls stay several.
+func (d *decision) repairedFor(parent *state.Execution, r *SubmitStep, arguments []state.Value) *state.Execution {
+	if parent.Attempt == 1 {
+		return nil
+	}
+	for e := range d.Memoised(parent.Run, parent.Workspace, repairedKey(r.Module, r.Target, arguments)) {
+		caller := parentOf(&d.View, e.ID().StepID())
+		if caller == nil || caller.Step != parent.Step || caller.Lap != parent.Lap || d.LatestAttempt(e.ID().StepID()).Attempt != lastAttempt(&d.View, e).Attempt || !d.serves(e, parent, false) {
+			continue
+		}
+		taken := false
+		for h := range d.Hits(parent.ID()) {
+			id, _ := state.ParseExecutionID(h.Execution)
+			taken = taken || id.StepID() == e.ID().StepID()
+		}
+		if !taken && caller.Attempt != parent.Attempt {
+			return e
+		}
+	}
+	return nil
+}

@@ -1,0 +1,147 @@
+package scheduler
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// repair makes a request about the step of an execution, which hands in a result unless that is "".
+func (r *rig) repair(execution, result string) *RepairStep {
+	r.now++
+	e := r.execution(execution)
+	q := &RepairStep{RequestID: ulidAt(r.now), Workspace: e.Workspace, Step: e.ID().StepID().String()}
+	if result != "" {
+		q.Result = &state.Value{Data: []byte(result)}
+	}
+	return q
+}
+
+// fails ends executions with an error, the innermost first.
+func (r *rig) fails(executions ...string) {
+	for _, e := range executions {
+		r.ok(failed("S1", e, state.ResultError))
+	}
+}
+
+func (r *rig) wantValue(execution, want string) {
+	r.Helper()
+	if got := Outcome(r.store.View(), r.execution(execution).ID()); got == nil || got.Value == nil || string(got.Value.Data) != want {
+		r.Errorf("%s has %+v, want %s", execution, got, want)
+	}
+}
+
+func TestADurableRunGoesOnWithAResultThatWasHandedIn(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.durable()
+	good, middle := r.called(root, 1, "1", 0), r.called(root, 2, "2", 0)
+	bad := r.called(middle, 1, "3", 0)
+	r.ok(valueOf("S1", good, "10"))
+	r.fails(bad, middle, root)
+	q := r.repair(bad, "30")
+	q.Note = "by phone"
+	token := r.ok(&CreateToken{Hash: strings.Repeat("a", 64), Role: RoleSubmit, Workspaces: []string{Everywhere}}).TokenID
+	r.refused(CodeForbidden, &Asked{Principal{Token: token}, q})
+	token = r.ok(&CreateToken{Hash: strings.Repeat("b", 64), Role: RoleOperate, Workspaces: []string{Everywhere}}).TokenID
+	answer := r.ok(&Asked{Principal{Token: token}, q})
+	if e := r.execution(answer.ExecutionID); answer.RunID != e.Run || e.CreatedBy != token || !e.Repair.HandedIn || e.Repair.Note != "by phone" || e.Session != "" {
+		t.Errorf("%+v: %+v", answer, e)
+	}
+	if again := r.ok(q); again != answer {
+		t.Errorf("a repeat gave %+v", again)
+	}
+	root, middle = next(root, 1), next(middle, 1)
+	if got := r.called(root, 1, "1", 0) + " " + r.called(root, 2, "2", 0); got != good+" "+middle {
+		t.Errorf("the workflow has found %s", got)
+	}
+	r.wantValue(r.called(middle, 1, "3", 0), "30")
+}
+
+func TestAnOrdinaryRunFindsARepairedStepOnce(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.running()
+	good, bad := r.called(root, 1, "1", 0), r.called(root, 2, "2", 0)
+	r.ok(valueOf("S1", good, "10"))
+	r.fails(bad, root)
+	q := r.repair(bad, "")
+	q.Arguments = []state.Argument{{Index: 0, Value: state.Value{Data: []byte("7")}}}
+	r.refused(CodeWouldRepeat, q)
+	q.Repeat, q.Check = true, true
+	if r.ok(q); r.store.View().LatestAttempt(r.execution(bad).ID().StepID()).Attempt != 1 {
+		t.Fatal("a check has changed something")
+	}
+	q.Check = false
+	e := r.execution(r.ok(q).ExecutionID)
+	if s := r.store.View().Step(e.ID().StepID()); string(s.Arguments[0].Data) != "7" || !s.Edited || string(e.Repair.Former[0].Value.Data) != "2" || e.Session == "" {
+		t.Errorf("%+v of %+v", e, s)
+	}
+	root = next(root, 1)
+	if got := r.called(root, 1, "1", 0); got == good {
+		t.Error("a step that is not memoised was found")
+	}
+	if first, second := r.called(root, 2, "2", 0), r.called(root, 3, "2", 0); first != e.ID().String() || second == first {
+		t.Errorf("two equal calls gave %s and %s", first, second)
+	}
+}
+
+func TestACallerThatWaitsGetsTheRepairedOutcome(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.running()
+	stuck := r.called(root, 1, "1", 0)
+	below := r.called(stuck, 1, "2", 0)
+	if answer := r.ok(r.repair(stuck, "5")); answer.RunID != "" {
+		t.Errorf("the workflow was run again: %+v", answer)
+	}
+	r.ok(valueOf("S1", stuck, "6")) // its process was too late
+	r.drain()
+	if r.wantValue(stuck, "5"); r.execution(root).Result != nil || r.execution(below).Result.Type != state.ResultCancelled {
+		t.Errorf("the workflow has %+v, and the call of the step %+v", r.execution(root).Result, r.execution(below).Result)
+	}
+}
+
+func TestARepairGoesOnInTheRunThatHasCalled(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	outer := r.durable()
+	c := call("S1", outer, 1)
+	c.Target, c.Type = "flow", state.TypeWorkflow
+	calling := r.ok(c).ExecutionID
+	inner := r.execution(calling).Result.Link
+	bad := r.called(inner, 1, "1", 0)
+	r.refused(CodeBadRequest, r.repair(calling, "1"))
+	r.fails(bad, inner, outer)
+	if answer := r.ok(r.repair(bad, "")); answer.ExecutionID != next(inner, 1) || answer.RunID != state.RunOf(outer) {
+		t.Fatalf("%+v", answer)
+	}
+	c.Parent = next(outer, 1)
+	calling = r.ok(c).ExecutionID
+	r.ok(valueOf("S1", next(inner, 1), "9"))
+	r.wantValue(calling, "9")
+}
+
+func TestRepairsAloneAndTheCache(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.durable()
+	c := call("S1", root, 1)
+	c.Cache = &state.Cache{All: true}
+	bad := r.ok(c).ExecutionID
+	r.fails(bad, root)
+	q := r.repair(bad, "")
+	q.Arguments = []state.Argument{{Index: 1}}
+	r.refused(CodeBadRequest, q)
+	q = r.repair(bad, "1")
+	q.Alone = true
+	if answer := r.ok(q); answer.RunID != "" {
+		t.Errorf("the workflow was run again: %+v", answer)
+	}
+	r.now++
+	c.Parent = r.ok(submitRun(q.Workspace, r.now)).ExecutionID
+	if got := r.execution(r.ok(c).ExecutionID).Result; got != nil {
+		t.Errorf("another run has got %+v", got)
+	}
+}
