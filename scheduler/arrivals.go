@@ -21,6 +21,8 @@ const (
 	// arrivalBurst is after how many runs a trigger waits until the latest of them begin. A queued run takes many times the memory of an arrival, and
 	// cannot be paused with its trigger.
 	arrivalBurst = 1000
+	// maxCopied is about how many bytes of a result its followers copy. Larger copies could make the entry of the result itself too large.
+	maxCopied = 8 << 10
 	// maxTriggered is how many of its runs a trigger remembers.
 	maxTriggered = 10
 )
@@ -77,7 +79,7 @@ func (r *NoteFound) decide(d *decision) (Answer, error) {
 		if err != nil {
 			return Answer{}, err
 		}
-		d.Put(&state.Arrival{Workspace: t.Workspace, Trigger: r.Name, Look: r.Look, Number: t.Started + int64(r.From+i), Argument: argument, What: line(f.What)})
+		d.Put(&state.Arrival{Workspace: t.Workspace, Trigger: r.Name, Number: t.Started + int64(r.From+i), Argument: argument, What: line(f.What)})
 	}
 	if r.Last {
 		if err := r.remember(d, &t); err != nil {
@@ -119,16 +121,18 @@ func (d *decision) followRuns(last *state.Execution) {
 		}
 		workflow := e.Module + "/" + e.Target
 		for _, old := range slices.Collect(d.Followers(e.Workspace)) {
-			if !slices.Contains(old.Source.What, workflow) || old.Source.Failed != result.Type.Failed() {
+			if !slices.Contains(old.Source.What, workflow) || old.Source.Failed != result.Type.Failed() || Circle(&d.View, old) != "" {
 				continue
 			}
 			t := *old
-			a := &state.Arrival{Workspace: t.Workspace, Trigger: t.Name(), Look: t.Look, Number: t.Started + int64(t.Waiting), What: e.Run}
+			a := &state.Arrival{Workspace: t.Workspace, Trigger: t.Name(), Number: t.Started + int64(t.Waiting), What: e.Run}
 			switch {
 			case t.Source.Failed:
 				a.Argument.Data, _ = json.Marshal(map[string]any{"type": "dict", "items": []string{"run", e.Run, "workflow", workflow, "error", describe(result)}})
 			case result.Value == nil || t.Source.Bare:
 				a.Argument.Data = []byte("null")
+			case len(result.Value.Data)+128*len(result.Value.References) > maxCopied:
+				a.ResultOf = last.ID().String()
 			default:
 				a.Argument = *result.Value
 			}
@@ -191,12 +195,11 @@ func (d *decision) workOff(t state.Trigger, most int) error {
 	if d.archived(t.Workspace) {
 		t.Waiting, t.Staging, t.Untidy = 0, "", true
 	}
-	walk := d.Arrivals(&t)
 	if t.Waiting > 0 {
-		walk, most = d.WaitingArrivals(&t), min(most, arrivalBurst-int(t.Started%arrivalBurst))
+		most = min(most, t.Waiting, arrivalBurst-int(t.Started%arrivalBurst))
 	}
 	var some []*state.Arrival
-	for a := range walk {
+	for a := range d.Arrivals(&t) {
 		if some = append(some, a); len(some) == most {
 			break
 		}
@@ -224,6 +227,13 @@ func (d *decision) startArrival(t *state.Trigger, a *state.Arrival) error {
 	if !t.Source.Bare {
 		r.Arguments = []state.Value{a.Argument}
 	}
+	if id, ok := state.ParseExecutionID(a.ResultOf); ok && !t.Source.Bare {
+		result := Outcome(&d.View, id)
+		if result == nil || result.Value == nil {
+			return refuse(CodeNotFound, "the large result of run %s was archived meanwhile: start its follower by hand, and have the trigger forget", id.Run)
+		}
+		r.Arguments[0] = *result.Value
+	}
 	cause := state.Labels{}
 	switch s := &t.Source; {
 	case s.Kind == state.SourceFinished:
@@ -237,7 +247,7 @@ func (d *decision) startArrival(t *state.Trigger, a *state.Arrival) error {
 	if t.Source.Node != "" && !t.Source.Copy && !t.Source.Bare { // its paths mean nothing elsewhere
 		r.Requires = state.Tags{}
 		maps.Copy(r.Requires, d.options(t.Workspace, t.Module, t.Target, state.Options{}, nil).Requires)
-		r.Requires["node"] = []string{t.Source.Node}
+		r.Requires["node"] = []string{NodeTag(t.Source.Node)}
 	}
 	run, err := r.start(d, nil)
 	if err != nil {

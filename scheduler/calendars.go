@@ -21,6 +21,8 @@ const (
 	calendarNames = "a calendar's name is letters, digits, _, - and dots, at most 100"
 	// skippedFree is why there is no run for a due time on a holiday that came with a new version.
 	skippedFree = "a free day"
+	// skippedMoved is why there is none for a due time that a change of the calendar has moved from an earlier day.
+	skippedMoved = "it has had its run before the calendar was changed"
 )
 
 // inWords is a schedule such as "last working day", which older versions cannot read.
@@ -162,7 +164,15 @@ func (d *decision) moveDue(s *state.Schedule, old, c *state.Calendar) {
 	if s.Due > 0 {
 		after = min(after, s.Due-1)
 	}
-	if f.next(table, after, ""); f.Due == s.Due {
+	if f.next(table, after, ""); f.Due < s.Due && f.hasRunBefore(table, s.Due) {
+		if !slices.ContainsFunc(f.Past, func(o state.Outcome) bool { return o.At == f.Due }) {
+			f.skip(f.Due, 0, skippedMoved)
+		}
+		f.next(table, f.Due, "")
+		d.Put(&f.Schedule)
+		return
+	}
+	if f.Due == s.Due {
 		return
 	}
 	if before, err := timetable(s.Plan, old); err == nil && s.Active() && s.Due > 0 && f.Due > s.Due && table.Moves() {
@@ -174,6 +184,19 @@ func (d *decision) moveDue(s *state.Schedule, old, c *state.Calendar) {
 		}
 	}
 	d.Put(&f.Schedule)
+}
+
+// hasRunBefore tells whether the next due time is the one of the latest run, which a changed calendar has moved to a later day. Then the time of that run is
+// not due any more, and the next one is nearer to it than to the one that was to follow, and nearer than any earlier one.
+func (f *firing) hasRunBefore(table *Timetable, following int64) bool {
+	for _, o := range slices.Backward(f.Past) {
+		if o.Run == "" {
+			continue
+		}
+		moved := f.Due - o.At
+		return table.Moves() && moved > 0 && moved < following-f.Due && table.Next(o.At-moved) == f.Due
+	}
+	return false
 }
 
 // DeleteCalendar removes a calendar that no schedule names.

@@ -150,3 +150,21 @@ func TestTheTableInTheDocumentation(t *testing.T) {
 		}
 	}
 }
+
+func TestADueTimeThatHasHadItsRunDoesNotRunAgain(t *testing.T) {
+	t.Parallel()
+	r, w := banking(t, state.Plan{Cron: "0 6 25 * *", FreeDay: "before"})
+	r.at("23 06:00:00") // the 25th is a Sunday
+	r.at("23 12:00:00")
+	r.ok(&SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: "2026-01-24", Working: true}}})
+	r.ok(free("2026-03-03"))
+	r.wantDays(w, "s", "23, 24 "+skippedMoved+", next 25")
+	if due := time.UnixMilli(r.store.View().Schedule(w, "s").Due).UTC(); due.Month() != time.February {
+		t.Errorf("it is due on %s", due)
+	}
+
+	r, w = banking(t, state.Plan{Cron: "last working day at 6:00"}) // this one moves into the past, and the next one is another one
+	r.at("30 06:00:00")
+	r.ok(&SetCalendar{Name: "bank", Days: []state.CalendarDay{{Date: "2026-01-30"}, {Date: "2026-02-27"}}})
+	r.wantDays(w, "s", "30, next 26")
+}

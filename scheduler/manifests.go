@@ -80,11 +80,12 @@ func (d *decision) registerAll(workspace string, modules []ModuleManifest, node 
 		if err := d.declare(workspace, m, paused); err != nil {
 			return err
 		}
-		if err := d.declareTriggers(workspace, m, paused); err != nil {
-			return err
-		}
+		d.declareTriggers(workspace, m, paused)
 	}
-	return nil
+	if node != "" { // it registers module by module, so a circle may be gone with the next one
+		return nil
+	}
+	return d.noCircles(workspace, modules)
 }
 
 // register replaces what is registered of a module. What stays as it was is not written again.

@@ -9,7 +9,7 @@ import (
 
 // declareTriggers adds, changes and removes triggers, so that a module has those that its code declares. A trigger keeps its memory whatever changes, so
 // that new code starts nothing twice. New ones may begin paused.
-func (d *decision) declareTriggers(workspace string, m ModuleManifest, paused bool) error {
+func (d *decision) declareTriggers(workspace string, m ModuleManifest, paused bool) {
 	declared := map[string]bool{}
 	for _, w := range m.Workflows {
 		declared[w.Name] = w.Trigger != nil
@@ -36,9 +36,15 @@ func (d *decision) declareTriggers(workspace string, m ModuleManifest, paused bo
 		outdate(t)
 		d.Put(t)
 	}
-	for t := range d.DeclaredTriggers(workspace, m.Module) {
-		if circle := d.circle(t, []string{t.Name()}, map[string]bool{}); circle != nil {
-			return refuse(CodeBadRequest, "these workflows would start each other for ever: %s", strings.Join(circle, " after "))
+}
+
+// noCircles refuses modules with workflows that would start each other for ever.
+func (d *decision) noCircles(workspace string, modules []ModuleManifest) error {
+	for _, m := range modules {
+		for t := range d.DeclaredTriggers(workspace, m.Module) {
+			if why := Circle(&d.View, t); why != "" {
+				return refuse(CodeBadRequest, "%s", why)
+			}
 		}
 	}
 	return nil
@@ -51,8 +57,16 @@ func outdate(t *state.Trigger) {
 	t.Staging, t.Staged = "", 0
 }
 
+// Circle says in a sentence that a trigger follows its own runs through others, "" if it does not. Such a trigger starts nothing.
+func Circle(v *state.View, t *state.Trigger) string {
+	if path := circle(v, t, []string{t.Name()}, map[string]bool{}); path != nil {
+		return "these workflows would start each other for ever: " + strings.Join(path, " after ")
+	}
+	return ""
+}
+
 // circle goes on from a path of workflows that follow each other until it is back at the first one; nil if it never is.
-func (d *decision) circle(t *state.Trigger, path []string, seen map[string]bool) []string {
+func circle(v *state.View, t *state.Trigger, path []string, seen map[string]bool) []string {
 	if t == nil || t.Removed || t.Source.Kind != state.SourceFinished || seen[t.Name()] {
 		return nil
 	}
@@ -62,7 +76,7 @@ func (d *decision) circle(t *state.Trigger, path []string, seen map[string]bool)
 		if before == path[0] {
 			return longer
 		}
-		if found := d.circle(d.Trigger(t.Workspace, before), longer, seen); found != nil {
+		if found := circle(v, v.Trigger(t.Workspace, before), longer, seen); found != nil {
 			return found
 		}
 	}
@@ -108,7 +122,7 @@ func (r *PauseTrigger) decide(d *decision) (Answer, error) {
 	})
 }
 
-// ForgetTrigger empties the memory of a trigger, and drops what it has found and not started yet. Its next look is like its first one.
+// ForgetTrigger empties the memory of a trigger, and drops what it has found and not started yet. Everything is new to its next look.
 type ForgetTrigger struct {
 	RequestID, Workspace, Name string // as in PauseTrigger
 }
@@ -117,7 +131,7 @@ func (r *ForgetTrigger) decide(d *decision) (Answer, error) {
 	return d.onTrigger(r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) {
 		outdate(t)
 		t.Untidy = t.Untidy || t.Waiting > 0
-		t.Memory, t.Waiting, t.Look = nil, 0, "forgotten "+base36(t.Version)
+		t.Memory, t.Waiting, t.Look = nil, 0, state.Forgotten
 	})
 }
 

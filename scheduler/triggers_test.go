@@ -241,3 +241,50 @@ func TestATriggerInTroubleIsAnAlert(t *testing.T) {
 		t.Errorf("%d notices", len(notices))
 	}
 }
+
+func TestLooksThatNeverEndDoNotPileUp(t *testing.T) {
+	t.Parallel()
+	r := newTriggerRig(t, drop)
+	for _, id := range []string{"L1", "L2", "L3"} {
+		r.ok(r.look(id, 0, false, "a", "b"))
+	}
+	if n := len(slices.Collect(r.store.View().AllArrivals(r.w))); n != 2 {
+		t.Errorf("%d arrivals", n)
+	}
+	r.ok(&ArchiveWorkspace{Workspace: r.w})
+	r.drain()
+	if n := len(slices.Collect(r.store.View().AllArrivals(r.w))); n != 0 || r.trigger() != nil {
+		t.Errorf("the archived workspace has %d arrivals, and the trigger %v", n, r.trigger())
+	}
+}
+
+func TestALargeResultDoesNotFailForItsFollowers(t *testing.T) {
+	t.Parallel()
+	r := newTriggerRig(t, drop)
+	r.ready("S1", r.w)
+	for _, module := range []string{"a", "b", "c"} {
+		r.ok(r.registration(module, "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}}))
+	}
+	result := valueOf("S1", r.ok(submitRun(r.w, r.now)).ExecutionID, `"large"`)
+	result.Result.Value.References = slices.Repeat([]state.Reference{{Kind: "fragment", BlobKey: strings.Repeat("ab", 32)}}, 2000)
+	r.ok(result)
+	r.drain()
+	if got := r.started("a") + r.started("b") + r.started("c"); got != "largelargelarge" {
+		t.Errorf("runs for %q", got)
+	}
+}
+
+// A node registers its modules one by one, so it is not refused. The circle starts nothing while it lasts.
+func TestACircleOfANodeStartsNothing(t *testing.T) {
+	t.Parallel()
+	r := newTriggerRig(t, drop)
+	r.ready("S1", r.w)
+	r.ok(r.registration("a", "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}}))
+	back := r.registration("m", "flow", &state.Source{Kind: state.SourceFinished, What: []string{"a/next"}})
+	back.Session = "S1"
+	r.ok(back)
+	r.ok(valueOf("S1", r.ok(submitRun(r.w, r.now)).ExecutionID, `"1"`))
+	if why := Circle(r.store.View(), r.trigger()); r.started("a") != "" || !strings.HasSuffix(why, "m/flow after a/next after m/flow") {
+		t.Errorf("runs for %q, because %q", r.started("a"), why)
+	}
+}

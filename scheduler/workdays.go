@@ -152,5 +152,5 @@ func Blocked(v *state.View, s *state.Schedule) string {
 }
 
 func neverDue(p state.Plan) string {
-	return "all its due times are on free days of calendar " + p.Calendar
+	return "no working day of calendar " + p.Calendar + " fits it"
 }

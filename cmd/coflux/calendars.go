@@ -199,8 +199,15 @@ func setCalendar(ctx context.Context, a *app, name string, changes map[string]an
 	}
 	ctx, cancel := context.WithTimeout(ctx, submitPatience)
 	defer cancel()
-	if err := c.SetCalendar(ctx, name, changes); err != nil {
+	before, err := c.Calendars(ctx, 0)
+	if err == nil {
+		err = c.SetCalendar(ctx, name, changes)
+	}
+	if err != nil {
 		return err
+	}
+	if _, known := before.Value[name]; !known && len(before.Value) > 0 { // its name may be misspelt
+		a.say("%s is a new calendar, beside %s.", name, strings.Join(slices.Sorted(maps.Keys(before.Value)), ", "))
 	}
 	doc, err := c.Calendars(ctx, 0)
 	if err != nil {

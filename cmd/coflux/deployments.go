@@ -22,7 +22,7 @@ the current version when a node has imported it. Runs that have begun keep their
   coflux rollback shop
   coflux rollback shop --to 4`
 
-const undeployHelp = `Removes a deployment from the workspace. Its workflows can no longer be submitted, the schedules in its code end, and the nodes delete its code.
+const undeployHelp = `Removes a deployment from the workspace. Its workflows can no longer be submitted, the schedules and triggers in its code end, and the nodes delete its code.
 This is refused while unfinished runs need it. Finished runs keep their results.`
 
 // deploymentsOptions list what is deployed in the workspace.
@@ -133,6 +133,7 @@ func (o *undeployOptions) run(ctx context.Context, a *app, args []string) error 
 	if err != nil {
 		return err
 	}
+	before, _ := c.Triggers(ctx, id, "") // older nodes know none
 	if err := c.RemoveDeployment(ctx, id, args[0]); err != nil {
 		return err
 	}
@@ -144,6 +145,12 @@ func (o *undeployOptions) run(ctx context.Context, a *app, args []string) error 
 		text += " and the schedules in its code: " + strings.Join(ended, ", ")
 	}
 	fmt.Fprintln(a.stdout, text+".")
+	if after, err := c.Triggers(ctx, id, ""); err == nil {
+		maps.DeleteFunc(before.Value, func(name string, _ client.Trigger) bool { _, stays := after.Value[name]; return stays })
+		if len(before.Value) > 0 {
+			a.say("Its triggers have ended, too: %s.", strings.Join(slices.Sorted(maps.Keys(before.Value)), ", "))
+		}
+	}
 	for _, name := range left {
 		a.say("warning: the schedule %s still starts a workflow of it: 'coflux schedules delete %s' ends that", name, name)
 	}

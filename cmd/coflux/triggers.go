@@ -21,8 +21,8 @@ const triggersHelp = `A trigger starts its workflow when something happens. The 
   @workflow(on=new_orders)                a function with @trigger(every="1m")
 `
 
-const forgetHelp = `The trigger forgets which files or things it has seen, and drops those that wait for their runs. Its next look is like its first one, so all that is
-there gets a run again. Pause it first, and use 'coflux triggers test', to see how much that is.
+const forgetHelp = `The trigger forgets which files or things it has seen, and drops those that wait for their runs. At its next look, all that is
+there gets a run again, also with existing=False. Pause it first, and use 'coflux triggers test', to see how much that is.
 `
 
 // triggerCommands are about what starts workflows when something happens.

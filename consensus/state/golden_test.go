@@ -120,7 +120,7 @@ func laterRows() []Row {
 			Staged: 2, Untidy: true, Started: 4, Memory: []Memory{{Name: "state", Value: Value{Data: []byte("1")}}}, Past: []Triggered{{At: 1, Run: "R5", What: "a"}},
 			Source: Source{Kind: SourceFiles, What: []string{"/a/*"}, Every: 1, Timeout: 2, Batch: 3, Bare: true, Requires: map[string][]string{"a": {"1"}}, Secrets: []string{"S"},
 				Node: "n", Rest: 4, Marker: ".done", Copy: true, SkipExisting: true, Failed: true}},
-		&Arrival{Workspace: "W2", Trigger: "m/t", Look: "L1", Number: 4, Argument: Value{Data: []byte("1")}, What: "a"},
+		&Arrival{Workspace: "W2", Trigger: "m/t", ResultOf: "R5:1:1", Number: 4, Argument: Value{Data: []byte("1")}, What: "a"},
 		&Step{Run: "R7", Number: 2, Edited: true},
 		&Execution{Run: "R7", Step: 2, Attempt: 2, Repair: &Repair{HandedIn: true, Former: []Argument{{Index: 1, Value: Value{Data: []byte("7")}}}, Note: "by phone"}},
 		&Session{ID: "S8", State: SessionDraining, Drained: true},

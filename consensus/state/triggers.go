@@ -26,7 +26,7 @@ type Trigger struct {
 	// Memory is what its looks have left for the next one. Version grows with each change of Memory or Source: only a look that began with the present one counts.
 	Memory  []Memory `codec:"me,omitempty"`
 	Version int64    `codec:"v,omitempty"`
-	// Look is the id of the latest look that counted. Waiting is how many of its arrivals have no run yet.
+	// Look is the id of the latest look that counted, or Forgotten. Waiting is how many arrivals count and have no run yet: those with the numbers from Started on.
 	Look    string `codec:"l,omitempty"`
 	Waiting int    `codec:"wt,omitempty"`
 	// Staging is the id of a look that has handed in only some of its arrivals so far, and Staged is how many.
@@ -39,6 +39,9 @@ type Trigger struct {
 	Started int64       `codec:"n,omitempty"`
 	Past    []Triggered `codec:"o,omitempty"`
 }
+
+// Forgotten is the Look of a trigger whose memory a person has emptied.
+const Forgotten = "forgotten"
 
 // The kinds of sources. The texts are for ever.
 const (
@@ -152,23 +155,24 @@ type Arrival struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Trigger   string `codec:"t"`
-	// Look is the id of the one that found it. Number orders the arrivals of a look.
-	Look     string `codec:"l,omitempty"`
-	Number   int64  `codec:"n"`
-	Argument Value  `codec:"a"`
+	// Number is how many runs the trigger starts before it. So a look replaces the arrivals of one that did not count.
+	Number   int64 `codec:"n"`
+	Argument Value `codec:"a"`
+	// ResultOf is the execution whose result is the argument, if that is too large to be copied for each trigger that follows it.
+	ResultOf string `codec:"r,omitempty"`
 	// What it is, in a few words.
 	What string `codec:"h,omitempty"`
 }
 
 func (*Arrival) table() Table  { return TableArrivals }
-func (a *Arrival) key() string { return join(a.Workspace, a.Trigger, a.Look) + be8(a.Number) }
+func (a *Arrival) key() string { return join(a.Workspace, a.Trigger) + be8(a.Number) }
 
-// WaitingArrivals walks the arrivals of a trigger that are to get runs, in their order.
-func (v *View) WaitingArrivals(t *Trigger) iter.Seq[*Arrival] {
-	return walk[*Arrival](v, TableArrivals, "id", join(t.Workspace, t.Name(), t.Look), "")
+// AllArrivals walks the arrivals of all triggers of a workspace.
+func (v *View) AllArrivals(workspace string) iter.Seq[*Arrival] {
+	return walk[*Arrival](v, TableArrivals, "id", join(workspace), "")
 }
 
-// Arrivals walks all arrivals of a trigger.
+// Arrivals walks the arrivals of a trigger in their order.
 func (v *View) Arrivals(t *Trigger) iter.Seq[*Arrival] {
 	return walk[*Arrival](v, TableArrivals, "id", join(t.Workspace, t.Name()), "")
 }

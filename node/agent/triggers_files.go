@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -93,9 +94,14 @@ func (f *filesLook) run() error {
 	sorted := memory.Sort(f.source, listing, f.ask.Now)
 	f.explain(listing, sorted)
 	again := sorted.Again
-	files := f.share(sorted.Whole)
-	arguments, err := f.arguments(files)
-	if len(files) < len(sorted.Whole) && len(arguments) > 0 {
+	var arguments []fileArgument
+	left := sorted.Whole
+	for len(left) > 0 && len(arguments) == 0 && f.ctx.Err() == nil { // files that cannot be copied hold up no others
+		files, failed := f.share(left), error(nil)
+		arguments, failed = f.arguments(files)
+		left, err = left[len(files):], cmp.Or(err, failed)
+	}
+	if len(left) > 0 {
 		again = time.Millisecond
 	}
 	f.mu.Lock()
@@ -293,7 +299,10 @@ func (f *filesLook) open(file newfiles.File) (content io.ReadCloser, unchanged f
 		if err == nil {
 			content, err = bucket.Get(f.ctx, key)
 		}
-		return content, func() bool { return true }, err // objects are replaced whole
+		return content, func() bool {
+			written, err := bucket.Written(f.ctx, key)
+			return err == nil && written.Unix() <= file.Changed/1000+1 // the answer has whole seconds, which servers round in either way
+		}, err
 	}
 	opened, err := f.a.Values.User.Open(file.Path)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/brief"
+	"github.com/coflux-mesh/coflux/node/contain"
 	"github.com/coflux-mesh/coflux/node/newfiles"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
@@ -54,9 +55,20 @@ func (l *look) byFunction(secrets map[string]string) error {
 	}
 }
 
+// do queues a request of the process. If it meets a bug of the node, only this look fails.
+func (f *functionLook) do(request func()) {
+	f.effects.do(func() {
+		if bug := contain.Call(f.a.Log, "a look of a function", request); bug != nil {
+			f.lost = errors.New(bugMessage + bug.Error())
+			f.failure = f.lost
+			f.a.Runner.Kill(f.id)
+		}
+	})
+}
+
 // Submit takes the argument of a run.
 func (f *functionLook) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitReply, error)) {
-	f.effects.do(func() {
+	f.do(func() {
 		argument, err := state.Value{}, errors.New("a trigger hands over one argument at a time")
 		if len(req.Arguments) == 1 {
 			argument, err = f.keep(f.ctx, &req.Arguments[0])
@@ -70,7 +82,7 @@ func (f *functionLook) Submit(req pyexec.SubmitRequest, reply func(pyexec.Submit
 
 // SaveCheckpoints takes the new state.
 func (f *functionLook) SaveCheckpoints(update pyexec.CheckpointUpdate, done func()) {
-	f.effects.do(func() {
+	f.do(func() {
 		defer done()
 		for name, v := range update.Set {
 			value, err := f.keep(f.ctx, &v)
@@ -84,7 +96,7 @@ func (f *functionLook) SaveCheckpoints(update pyexec.CheckpointUpdate, done func
 
 // PersistAsset makes an asset, of which the row is written with what the look has found.
 func (f *functionLook) PersistAsset(req pyexec.AssetRequest, reply func(pyexec.AssetReply, error)) {
-	f.effects.do(func() {
+	f.do(func() {
 		list, err := f.assetList(req)
 		var ref state.Reference
 		if err == nil {
@@ -122,7 +134,7 @@ func (f *functionLook) print(text string) {
 
 // Result notes how the function has ended.
 func (f *functionLook) Result(r pyexec.Result) {
-	f.effects.do(func() {
+	f.do(func() {
 		if r.Release != nil {
 			r.Release()
 		}

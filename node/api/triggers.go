@@ -50,6 +50,9 @@ func ParseSource(text json.RawMessage) (*state.Source, error) {
 			return nil, fmt.Errorf("its trigger: %w", err)
 		}
 	}
+	if s.Node != "" {
+		s.Requires = map[string][]string{"node": {scheduler.NodeTag(s.Node)}}
+	}
 	return &s, scheduler.CheckTags(s.Requires)
 }
 

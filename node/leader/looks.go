@@ -78,13 +78,16 @@ func (k *looks) tick() {
 			k.answeredLocked(&wire.Looked{ID: id, Outdated: true, Error: "the node that looked is out of contact"})
 		}
 	}
+	for key, w := range k.of {
+		if t := view.Trigger(key.workspace, key.name); (t == nil || t.Removed) && !w.Looking && !w.queued {
+			delete(k.of, key)
+		}
+	}
 	for t := range view.AllTriggers() {
 		key := triggerKey{t.Workspace, t.Name()}
 		w := k.of[key]
 		switch {
-		case w != nil && (w.Looking || w.queued):
-		case t.Removed:
-			delete(k.of, key)
+		case t.Removed || w != nil && (w.Looking || w.queued):
 		case t.Paused && w != nil:
 			w.due, w.failures = 0, 0
 		case !t.Paused && t.Waiting == 0 && (w == nil || w.due <= now || w.version != t.Version):
@@ -127,7 +130,7 @@ func (k *looks) askLocked(view *state.View, key triggerKey) bool {
 	}
 	w.version = t.Version
 	if t.Source.Kind == state.SourceFinished {
-		k.concludeLocked(t, w, &wire.Looked{Error: unknownWorkflow(view, t), AgainMS: idleLookTick.Milliseconds()}, "")
+		k.concludeLocked(t, w, &wire.Looked{Error: cmp.Or(unknownWorkflow(view, t), scheduler.Circle(view, t)), AgainMS: idleLookTick.Milliseconds()}, "")
 		return true
 	}
 	a, why, waits := k.chooseLocked(view, t, w)
@@ -190,6 +193,7 @@ func (k *looks) chooseLocked(view *state.View, t *state.Trigger, w *watch) (a *a
 func (k *looks) sendLocked(view *state.View, t *state.Trigger, a *asked) {
 	look := &wire.Look{ID: rand.Text(), Module: t.Module, Target: t.Target, Code: view.CodeFor(t.Workspace, t.Module), Source: t.Source, Version: t.Version,
 		Memory: t.Memory, Now: k.l.LogTime(), Trial: a.trial != nil}
+	look.Source.SkipExisting = t.Source.SkipExisting && t.Look != state.Forgotten
 	for _, name := range t.Source.Secrets {
 		look.Secrets = append(look.Secrets, k.l.secretOf(view, t.Workspace, name))
 	}

@@ -78,6 +78,12 @@ func (b *Bucket) get(ctx context.Context, what, key string) (io.ReadCloser, erro
 	return r, nil
 }
 
+// Written tells when an object was written last, in whole seconds.
+func (b *Bucket) Written(ctx context.Context, key string) (time.Time, error) {
+	info, err := b.client.StatObject(ctx, b.name, b.prefix+key, minio.StatObjectOptions{})
+	return info.LastModified, b.errorOf("look for", key, err)
+}
+
 // Has tells whether there is an object.
 func (b *Bucket) Has(ctx context.Context, key string) (bool, error) {
 	const what = "look for"

@@ -33,8 +33,8 @@ class Source:
         out["bare"] = out.get("bare") or not target.parameters.kinds
         if out["kind"] == "finished":
             out["what"] = [name if "/" in name else f"{target.module}/{name}" for name in out["what"]]
-        else:
-            out["requires"] = {"node": [out["node"]]} if out.get("node") else out.get("requires") or target.options.requires
+        elif not out.get("node"):
+            out["requires"] = out.get("requires") or target.options.requires
         if out["kind"] == "files":
             out["copy"] = _takes_files(target)
             if any(pattern.startswith("s3://") for pattern in out["what"]):

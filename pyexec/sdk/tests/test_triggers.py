@@ -25,7 +25,7 @@ class Declaring(unittest.TestCase):
         self.assertEqual(declared(new_files("/drop/*.csv"), by_path, requires={"gpu": True}), {**plain, "requires": {"gpu": ["true"]}})
         self.assertEqual(
             declared(new_files("/drop/*.csv", node="n", batch=True), by_copy, requires={"gpu": True}),
-            {**plain, "node": "n", "requires": {"node": ["n"]}, "batch": -1, "copy": True},
+            {**plain, "node": "n", "batch": -1, "copy": True},
         )
         self.assertEqual(
             declared(new_files("s3://b/"), by_path, secrets=["AWS_REGION", "OTHER"]), {"kind": "files", "what": ["s3://b/"], "every": 10_000, "secrets": ["AWS_REGION"]}

@@ -95,6 +95,6 @@ function Look({ look, trial }) {
 function Forget({ button, forget }) {
   const [asks, setAsks] = useState(false);
   if (!asks) return button("Forget", "Empty its memory", () => setAsks(true));
-  return html`<span role="alert">Its next look will be like its first one: all that is there may get a run again.</span>
+  return html`<span role="alert">At its next look, all that is there gets a run again.</span>
     ${button("Forget everything", "", () => { setAsks(false); forget(); })} <button onClick=${() => setAsks(false)}>Keep</button>`;
 }

@@ -1,0 +1,28 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestParseSource(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		`{"kind":"files","what":["/a/*"],"every":1000,"node":"scan.example.com"}`: "map[node:[scan-example-com]]",
+		`{"kind":"files","what":["a/*"],"every":1000}`:                            "begins neither with / nor with s3://",
+		`{"kind":"files","what":["s3://*/a"],"every":1000}`:                       "has no wildcards",
+		`{"kind":"function","what":["f"],"every":1}`:                              "at most once a second",
+		`{"kind":"finished"}`:                                                     "names from 1 to 100",
+		`[]`:                                                                      "is not an object",
+	} {
+		source, err := ParseSource([]byte(text))
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = fmt.Sprint(source.Requires)
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: %s, want %s", text, got, want)
+		}
+	}
+}
