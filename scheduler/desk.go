@@ -16,7 +16,8 @@ const (
 	DeskAlert = "(desk)"
 )
 
-// StartAtDesk starts a run as the workflow is registered, and notes whose it is. The node that asks has checked with whom the workflow is shared.
+// StartAtDesk starts a run as the workflow is registered, but for Defer and a Cache of some arguments, and notes whose it is.
+// The node that asks has checked with whom the workflow is shared.
 type StartAtDesk struct {
 	RequestID      string
 	Workspace      string
@@ -37,6 +38,11 @@ func (r *StartAtDesk) decide(d *decision) (Answer, error) {
 				return Answer{}, refuse(CodeNotFound, "a file was sent more than a day ago, or by somebody else: choose it again")
 			}
 		}
+	}
+	// Both would lead to the result of somebody else, who may have given other arguments.
+	submit.Given = []string{"Defer"}
+	if f := d.Workflow(r.Workspace, r.Module, r.Target); f != nil && f.Options.Cache != nil && !f.Options.Cache.All {
+		submit.Given = append(submit.Given, "Cache")
 	}
 	answer, err := submit.decide(d)
 	if err != nil {

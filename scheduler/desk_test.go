@@ -78,3 +78,17 @@ func TestTheDeskForgetsOldRuns(t *testing.T) {
 		t.Errorf("%d old runs are remembered", len(own))
 	}
 }
+
+func TestNobodyGetsTheResultOfOtherArgumentsAtTheDesk(t *testing.T) {
+	t.Parallel()
+	for _, cache := range []state.Cache{{All: true}, {Params: []int{0}}} {
+		r := newRig(t)
+		w := r.workspace()
+		options := state.Options{Cache: &cache, Defer: &state.Params{All: true}, Delay: 1000}
+		r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Options: options}}}}})
+		run := r.startAtDesk(colleague, w).RunID
+		if s := r.store.View().Step(state.StepID{Run: run, Number: 1}); s.DeferKey != "" || (s.CacheKey != "") != cache.All || s.Delay != 1000 {
+			t.Errorf("with %+v, the step is %+v", cache, s)
+		}
+	}
+}
