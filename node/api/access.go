@@ -127,7 +127,10 @@ func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err erro
 		return by, scheduler.Unauthorized(row)
 	}
 	if by = scheduler.Holder(row); by.IsLink() {
-		by.Visitor = visitor
+		if by.Visitor = visitor; visitor == "" { // all who did that would be one person
+			noteOf(r).by(by)
+			return scheduler.Principal{}, onlyALink()
+		}
 	}
 	return by, nil
 }

@@ -63,6 +63,9 @@ func TestTheDeskIsAllThatItsPeopleHave(t *testing.T) {
 				}
 				for _, role := range []string{"desk:office", "link:shop.flows/other"} {
 					token, _ := m.token(role, m.now()+time.Hour.Milliseconds(), "*")
+					if strings.HasPrefix(role, "link:") {
+						token += visitorMark + "secret"
+					}
 					for _, s := range []*Server{leader, late} {
 						for _, live := range []bool{false, true} {
 							before := m.store.Index()
@@ -148,6 +151,22 @@ func TestOnlyErrorsOfTheAuthorAreShownAtTheDesk(t *testing.T) {
 	for kind, want := range map[string]bool{"builtins.ValueError": true, "shop.errors.NoStock": true, "builtins.KeyError": false, "psycopg.OperationalError": false, "shopify.Error": false} {
 		if explains(&state.Error{Type: kind}, "shop.flows") != want {
 			t.Errorf("%s is shown: %v", kind, !want)
+		}
+	}
+}
+
+func TestALinkHasToBeOpened(t *testing.T) {
+	t.Parallel()
+	m := newMemory(t)
+	open, _ := m.server(nil)
+	s, _ := twoNodes(m, open)
+	link, _ := m.token("link:m/report", m.now()+time.Hour.Milliseconds(), "default")
+	for _, token := range []string{link, link + visitorMark} {
+		checkRefusal(t, ask(s, "GET", "/api/desk", "", "Authorization", "Bearer "+token), 401, "unauthorized", nil)
+	}
+	for _, token := range []string{link, link + visitorMark + "secret"} {
+		if rep := ask(s, "POST", "/api/login", `{"token":"`+token+`"}`); rep.Code != 401 || !strings.Contains(rep.Body.String(), "open the whole link") {
+			t.Errorf("a login with a link: %d %s", rep.Code, rep.Body)
 		}
 	}
 }

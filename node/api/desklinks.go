@@ -16,6 +16,11 @@ const visitorMark = "~"
 // linkCookie is apart from that of a login, so that people can try a link without being logged out.
 func linkCookie(token string) string { return "coflux-link-" + token }
 
+// onlyALink refuses a link that is used like another token.
+func onlyALink() *Error {
+	return &Error{Code: scheduler.CodeUnauthorized, Message: "this is a part of a link, and no token to log in with", Hint: "open the whole link in a browser"}
+}
+
 // openLink makes a browser remember the token of a link, for the requests that name it with link=ID.
 func (s *Server) openLink(w http.ResponseWriter, r *http.Request) error {
 	b, err := readBody(w, r)
@@ -26,8 +31,9 @@ func (s *Server) openLink(w http.ResponseWriter, r *http.Request) error {
 	if err := b.err(); err != nil {
 		return err
 	}
+	visitor := token + visitorMark + rand.Text()
 	asked := r.Clone(r.Context())
-	asked.Header.Set("Authorization", "Bearer "+token)
+	asked.Header.Set("Authorization", "Bearer "+visitor)
 	by, err := s.authenticate(asked)
 	if err != nil {
 		return err
@@ -36,7 +42,7 @@ func (s *Server) openLink(w http.ResponseWriter, r *http.Request) error {
 	if !by.IsLink() {
 		return &Error{Code: scheduler.CodeBadRequest, Message: "this is not the token of a link", Hint: "make one with 'coflux links create'"}
 	}
-	remembered := cookie(s.Meshes()[0], token+visitorMark+rand.Text(), int(3*sessionTime/time.Second))
+	remembered := cookie(s.Meshes()[0], visitor, int(3*sessionTime/time.Second))
 	remembered.Name = linkCookie(by.Token)
 	if old, err := r.Cookie(remembered.Name); err == nil && strings.HasPrefix(old.Value, token+visitorMark) {
 		remembered.Value = old.Value

@@ -57,6 +57,9 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	noteOf(r).by(by)
+	if by.IsLink() {
+		return onlyALink()
+	}
 	http.SetCookie(w, cookie(s.Meshes()[0], token, int(sessionTime/time.Second)))
 	writeJSON(w, http.StatusOK, map[string]string{"who": by.String(), "role": by.Role})
 	return nil
