@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -12,6 +13,9 @@ const (
 	// DeskRuns is how many runs of a person the desk remembers, and deskMemory for how long, milliseconds.
 	DeskRuns   = 50
 	deskMemory = 90 * 24 * 60 * 60 * 1000
+	// deskMails is how many mails a user, token or link may wish for within mailWindow, milliseconds.
+	deskMails  = 30
+	mailWindow = 60 * 60 * 1000
 	// DeskAlert stands in the notices of the desk for the name of an alert. No alert can have it.
 	DeskAlert = "(desk)"
 )
@@ -134,10 +138,31 @@ func (r *WishMail) decide(d *decision) (Answer, error) {
 	if err != nil || old.Notice != "" {
 		return Answer{}, err
 	}
+	if old.Mail == "" {
+		if err := d.countMail(); err != nil {
+			return Answer{}, err
+		}
+	}
 	row := *old
 	row.Mail, row.Link = r.To, r.Link
 	d.Put(&row)
 	return Answer{}, nil
+}
+
+// countMail refuses a mail too many. It counts by creator, because the holder of a link can be any number of owners.
+func (d *decision) countMail() error {
+	count, end := 0, d.now+mailWindow
+	if k := d.Request(state.RequestMails, "", d.creator()); k != nil && k.ExpiresAt > d.now {
+		count, _ = strconv.Atoi(k.Answer) // as it is written below
+		end = k.ExpiresAt
+	}
+	if count >= deskMails {
+		e := refuse(CodeRateLimited, "no more than %d mails an hour can be asked for with one login or link", deskMails)
+		e.Hint = "the work goes on: look at this page again later"
+		return e
+	}
+	d.Put(&state.Request{Kind: state.RequestMails, ID: d.creator(), Answer: strconv.Itoa(count + 1), ExpiresAt: end})
+	return nil
 }
 
 // DeskMail is the content of a notice of the desk.

@@ -92,3 +92,25 @@ func TestNobodyGetsTheResultOfOtherArgumentsAtTheDesk(t *testing.T) {
 		}
 	}
 }
+
+func TestTheHoldersOfALinkShareALimitOfMails(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	w := r.workspace()
+	wish := func(by Principal) *Asked {
+		return &Asked{by, &WishMail{Run: r.startAtDesk(by, w).RunID, To: "ann@example.com"}}
+	}
+	holder := Principal{User: "adviser", Role: "link:m/flow", Workspaces: []string{Everywhere}}
+	for range deskMails {
+		holder.Visitor += "x"
+		first := wish(holder)
+		r.ok(first)
+		r.ok(first) // which is no other mail
+	}
+	holder.Visitor = "new"
+	last := wish(holder)
+	r.refused(CodeRateLimited, last)
+	r.ok(wish(colleague))
+	r.now += mailWindow
+	r.ok(last)
+}

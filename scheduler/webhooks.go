@@ -17,7 +17,7 @@ const (
 	// rateWindow is the minute in which a webhook counts its runs.
 	rateWindow = 60_000
 
-	// CodePaused: the webhook is paused. CodeRateLimited: it has started as many runs as it may in a minute.
+	// CodePaused: the webhook is paused. CodeRateLimited: it has started as many runs as it may in a minute, or the desk has had its mails of an hour.
 	CodePaused      = "paused"
 	CodeRateLimited = "rate_limited"
 )

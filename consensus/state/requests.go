@@ -14,6 +14,8 @@ const (
 	RequestDelivery RequestKind = "d"
 	// RequestUpload: an owner (scheduler.Principal.Owner) and the asset that it has uploaded to a workspace.
 	RequestUpload RequestKind = "f"
+	// RequestMails: a creator (scheduler.Principal.Creator). The answer is how many mails it has wished for at the desk in the present hour.
+	RequestMails RequestKind = "m"
 )
 
 // Request remembers a request from outside until it expires, so that a repeat is answered and not repeated.
