@@ -113,9 +113,18 @@ def _annotated(schema: _Schema, notes: tuple[Any, ...]) -> _Schema:
     """Models and dataclasses check their own fields, so only the notes of parameters count."""
     if _within or not schema or [*schema] == ["properties"]:
         return schema
-    if schema == _KINDS["coflux._files.File"] and (endings := sys.modules["coflux._files"].endings(notes)):
-        schema = {**schema, "endings": endings}
+    if "coflux._files" in sys.modules and (endings := sys.modules["coflux._files"].endings(notes)):
+        schema = _with_endings(schema, endings)
     return {**schema, **_notes.keywords(schema, notes)}
+
+
+def _with_endings(schema: _Schema, endings: list[str]) -> _Schema:
+    """Endings are those of each file in an alternative, a list, a tuple or a dict."""
+    if schema.get("title") == "a file":
+        return {**schema, "endings": endings}
+    one: _Schema = {key: _with_endings(schema[key], endings) for key in ("items", "additionalProperties") if schema.get(key)}
+    several: _Schema = {key: [_with_endings(each, endings) for each in schema[key]] for key in ("anyOf", "prefixItems") if key in schema}
+    return {**schema, **one, **several}
 
 
 def _any_of(schemas: list[_Schema]) -> _Schema:
@@ -148,7 +157,22 @@ def _class(kind: type[Any]) -> _Schema:
         return _model(kind)
     if hasattr(kind, "__dataclass_fields__") and not hasattr(kind, "model_validate"):
         return _dataclass(kind)
-    return {}
+    return _record(kind) if "coflux._files" in sys.modules else {}
+
+
+def _record(kind: type[Any]) -> _Schema:
+    """Of a TypedDict or NamedTuple, only the fields that take files are described."""
+    fields = sys.modules["coflux._files"].fields_of(kind)
+    if not fields or kind in _within:
+        return {}
+    _within.append(kind)
+    try:
+        found = {name: _schema(hint) for name, hint in fields.items()}
+    finally:
+        _within.pop()
+    named = {"type": "object", "properties": found}
+    names = getattr(kind, "_fields", None)
+    return named if names is None else {"anyOf": [named, {"type": "array", "prefixItems": [found.get(name, {}) for name in names]}]}
 
 
 def _model(kind: Any) -> _Schema:

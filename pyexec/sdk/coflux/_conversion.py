@@ -56,10 +56,10 @@ def convert(function: str, fn: Any, arguments: Sequence[Any], exact: Sequence[bo
 
 def _value(value: Any, annotation: Any) -> Any:
     origin, parts = typing.get_origin(annotation), typing.get_args(annotation)
-    if origin is typing.Annotated and parts[0] in _of("coflux._files", "File"):
-        file = _value(value, parts[0])
-        sys.modules["coflux._files"].check(file, parts[1:])
-        return file
+    if origin is typing.Annotated and "coflux._files" in sys.modules:
+        made = _value(value, parts[0])
+        sys.modules["coflux._files"].check(made, parts[1:])
+        return made
     if origin is typing.Annotated or isinstance(annotation, typing.NewType):
         return _value(value, parts[0] if parts else annotation.__supertype__)
     if origin in (typing.Union, types.UnionType):
@@ -108,8 +108,13 @@ def _instance(value: Any, kind: type[Any]) -> Any:
     if _is(kind, "enum", "Enum"):
         return kind[value] if isinstance(value, str) and value in kind.__members__ else kind(value)
     if isinstance(value, dict) and (hasattr(kind, "__dataclass_fields__") or hasattr(kind, "_fields")):
-        hints = typing.get_type_hints(kind)
+        hints = typing.get_type_hints(kind, include_extras=True)
         return kind(**{name: _value(item, hints.get(name)) for name, item in value.items()})
+    if "coflux._files" in sys.modules and (files := sys.modules["coflux._files"].fields_of(kind)):  # the other fields stay as they are
+        if isinstance(value, dict):  # a TypedDict
+            return {name: _value(item, files.get(name)) for name, item in value.items()}
+        if isinstance(value, (list, tuple)) and hasattr(kind, "_fields"):
+            return kind(*(_value(item, files.get(name)) for name, item in zip(kind._fields, value)), *value[len(kind._fields) :])
     if isinstance(value, str):
         if kind in _of("datetime", "datetime", "date", "time"):
             return _codec.moment(value, kind)

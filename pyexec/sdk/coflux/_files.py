@@ -9,6 +9,7 @@ import os
 import pathlib
 import sys
 import tempfile
+import types
 import typing
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, cast
@@ -107,9 +108,36 @@ def _outside() -> tempfile.TemporaryDirectory[str]:
     return tempfile.TemporaryDirectory(prefix="coflux-")
 
 
-def named_in(annotation: Any) -> bool:
-    """Whether File is the annotation, or a part of it."""
-    return annotation is File or any(named_in(part) for part in typing.get_args(annotation))
+def named_in(annotation: Any, seen: set[type] | None = None) -> bool:
+    """Whether File is the annotation, or a part of it. seen are the classes that were looked at, as one may contain itself."""
+    seen = set() if seen is None else seen
+    parts = [*typing.get_args(annotation)]
+    if not parts and isinstance(annotation, type) and annotation not in seen:
+        seen.add(annotation)
+        parts = [*_hints(annotation).values()]
+    return annotation is File or any(named_in(part, seen) for part in parts)
+
+
+@functools.cache
+def fields_of(kind: type) -> dict[str, Any]:
+    """The annotations of the fields that take files."""
+    return {name: hint for name, hint in _hints(kind).items() if named_in(hint)}
+
+
+def _hints(kind: type) -> dict[str, Any]:
+    """The annotations of the fields of a TypedDict, a NamedTuple or a dataclass; none for other classes."""
+    if not any(hasattr(kind, mark) for mark in ("__required_keys__", "_fields", "__dataclass_fields__")):
+        return {}
+    found = {}
+    for base in reversed(kind.__mro__):
+        names = getattr(sys.modules.get(base.__module__), "__dict__", {})
+        for name, hint in getattr(base, "__annotations__", {}).items():
+            with contextlib.suppress(Exception):  # one by one, as another may name what only a type checker knows
+                hint = typing.get_type_hints(types.SimpleNamespace(__annotations__={name: hint}), names, include_extras=True)[name]
+            while getattr(typing.get_origin(hint), "_name", "") in ("Required", "NotRequired", "ReadOnly"):
+                hint = typing.get_args(hint)[0]
+            found[name] = hint
+    return found
 
 
 def endings(notes: Sequence[Any]) -> list[str]:
@@ -118,7 +146,10 @@ def endings(notes: Sequence[Any]) -> list[str]:
 
 
 def check(file: object, notes: Sequence[Any]) -> None:
-    """Refuses a file that has none of the endings."""
+    """Refuses a file that has none of the endings, also in a list or the like."""
     allowed = endings(notes)
+    if allowed and isinstance(file, (list, tuple, set, frozenset, dict)):
+        for each in file.values() if isinstance(file, dict) else file:
+            check(each, notes)
     if allowed and isinstance(file, File) and not file.name.lower().endswith(tuple(allowed)):
         raise ValueError(f"the name {file.name} does not end with {' or '.join(allowed)}")

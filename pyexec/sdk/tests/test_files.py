@@ -5,7 +5,7 @@ import pickle
 import tempfile
 import unittest
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, NamedTuple, TypedDict
 
 from coflux import File, _accepts, _carry, _codec, _conversion, _sharing, asset, workflow
 
@@ -14,6 +14,17 @@ CONTENT = b"\xef\xbb\xbfa;b\r\n\xe4;2\r\n"
 
 @dataclasses.dataclass
 class Box:
+    file: File
+
+
+class Order(TypedDict):
+    file: "File"
+    unknown: "OnlyForTypeCheckers"  # noqa: F821
+    parts: "list[Order]"
+
+
+class Pair(NamedTuple):
+    count: int
     file: File
 
 
@@ -77,6 +88,28 @@ class Files(unittest.TestCase):
         self.assertEqual([schemas["copies"][key] for key in ("minimum", "maximum", "description")], [1, 5, "how many"])
         self.assertEqual((schemas["file"]["description"], schemas["file"]["endings"]), ("the export", [".csv"]))
         self.assertNotIn("free", schemas)
+
+    def test_endings_count_for_each_file(self):
+        def noted(one: Annotated[File | None, ".pdf"], many: Annotated[list[File], ".pdf"]): ...
+
+        schemas, csv = _accepts.schemas(noted), asset(self.path)
+        self.assertEqual([schemas["one"]["anyOf"][0]["endings"], schemas["many"]["items"]["endings"]], [[".pdf"]] * 2)
+        for arguments in ([csv, []], [None, [csv]]):
+            with self.assertRaisesRegex(TypeError, "does not end with .pdf"):
+                _conversion.convert("noted", noted, arguments)
+
+    def test_fields_take_files_and_no_texts(self):
+        def nested(order: Order, pair: Pair): ...
+
+        one, text = asset(self.path), str(self.path)
+        order, pair = _conversion.convert("nested", nested, [{"file": one, "unknown": 1}, [1, one]])
+        self.check(order["file"])
+        self.check(pair.file)
+        for arguments in ([{"file": text}], [{"parts": [{"file": text}]}], [{}, [1, text]], [{}, {"count": 1, "file": text}]):
+            with self.assertRaisesRegex(TypeError, "no file that was sent along"):
+                _conversion.convert("nested", nested, arguments)
+        schemas = _accepts.schemas(nested)
+        self.assertEqual([schemas["order"]["properties"]["file"]["title"], schemas["pair"]["anyOf"][1]["prefixItems"][1]["title"]], ["a file"] * 2)
 
     def test_share_names_groups(self):
         self.assertEqual(_sharing.groups("sales, office"), ["office", "sales"])
