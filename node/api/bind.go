@@ -33,12 +33,22 @@ func (s *Server) bind(ctx context.Context, sub *submission) ([]argument, error) 
 		if !known && !stale {
 			return nil, s.noWorkflow(reading.View, sub.Workspace, sub.Module, sub.Target)
 		}
+		if sub.limited {
+			applyLimits(f.Parameters)
+		}
 		bound, err := bindArguments(sub.Target, f.Parameters, sub.given, sub.named)
 		if known && err == nil || !stale {
 			return bound, err
 		}
 	}
 	return nil, nil
+}
+
+// applyLimits makes the limits in annotations refuse arguments. They do so only at the desk and for webhooks.
+func applyLimits(parameters []client.Parameter) {
+	for i := range parameters {
+		parameters[i].Schema = schema.Limited(parameters[i].Schema)
+	}
 }
 
 func bindArguments(target string, parameters []client.Parameter, given []argument, named map[string]argument) ([]argument, error) {

@@ -59,6 +59,7 @@ func (c scope) offers(v *state.View, workspace, module, target string) (f client
 	if _, err := c.workspace(v, workspace); err != nil || row == nil || json.Unmarshal(row.Definition, &f) != nil {
 		return f, false
 	}
+	applyLimits(f.Parameters)
 	return f, c.by.MayStart(module, target, f.Share)
 }
 

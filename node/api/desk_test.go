@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -168,5 +169,28 @@ func TestALinkHasToBeOpened(t *testing.T) {
 		if rep := ask(s, "POST", "/api/login", `{"token":"`+token+`"}`); rep.Code != 401 || !strings.Contains(rep.Body.String(), "open the whole link") {
 			t.Errorf("a login with a link: %d %s", rep.Code, rep.Body)
 		}
+	}
+}
+
+func TestLimitsRefuseOnlyAtTheDeskAndForWebhooks(t *testing.T) {
+	t.Parallel()
+	const decimal = `{"title":"a decimal number","type":["number","string"],"limits":{"exclusiveMinimum":0,"maximum":1000,"numberInText":true}}`
+	for _, c := range []struct{ schema, fits, beyond, says string }{
+		{`{"type":"integer","limits":{"minimum":1,"maximum":12}}`, `12`, `13`, "at most 12"},
+		{`{"anyOf":[{"type":"array","items":{"type":"string","limits":{"minLength":2}}},{"type":"null"}]}`, `["ab"]`, `["a"]`, "at least 2 characters"},
+		{decimal, `1000`, `1000.01`, "at most 1000"},
+		{decimal, `" 1_000.00"`, `"1000.0000000000000000001"`, "at most 1000"},
+		{decimal, `".5"`, `"0"`, "more than 0"},
+		{decimal, `"1e3"`, `"nan"`, "more than 0"},
+		{decimal, `"1"`, `"1e999999999"`, "at most 1000"},
+	} {
+		h := newHooked(t, "")
+		h.register(h.workspace, "shop", map[string]client.Definition{"order": {Parameters: []client.Parameter{{Name: "item", Schema: json.RawMessage(c.schema)}}}})
+		flow := `{"workspaceId":"` + h.workspace + `","module":"shop","target":"order",`
+		h.says(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.fits+`}}`), 200, "runId")
+		h.says(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.beyond+`}}`), 400, c.says)
+		h.says(h.call(`{"item":`+c.fits+`}`), 202, "")
+		h.says(h.call(`{"item":`+c.beyond+`}`), 400, c.says)
+		h.says(ask(h.s, "POST", "/api/submit_workflow", flow+`"arguments":[["json",`+strconv.Quote(c.beyond)+`]]}`), 200, "runId")
 	}
 }

@@ -121,7 +121,7 @@ func (s *Server) prove(r *http.Request, h *state.Webhook, body func() ([]byte, e
 
 // hookArguments makes the arguments of a run, which are checked like those of any submission.
 func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook, data []byte) (values []state.Value, err error) {
-	sub := &submission{SubmitRun: scheduler.SubmitRun{Workspace: h.Workspace, Module: h.Terms.Module, Target: h.Terms.Target}}
+	sub := &submission{SubmitRun: scheduler.SubmitRun{Workspace: h.Workspace, Module: h.Terms.Module, Target: h.Terms.Target}, limited: true}
 	if sub.named, err = namedArguments(h.Terms, parametersOf(v, h), r.Header, data); err != nil {
 		return nil, err
 	}

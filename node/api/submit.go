@@ -19,6 +19,7 @@ type submission struct {
 	given         []argument
 	named         map[string]argument
 	renewed       bool // the workflow was just registered anew
+	limited       bool // see applyLimits
 }
 
 // submitWorkflow starts a run.

@@ -91,6 +91,7 @@ func compile(doc map[string]any, l *limits) (*jsonschema.Schema, error) {
 	c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "ends", Compile: func(*jsonschema.CompilerContext, map[string]any) (jsonschema.SchemaExt, error) {
 		return ends{l}, nil
 	}})
+	c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "numberInText", Compile: compileNumberInText})
 	if err := c.AddResource(location, doc); err != nil {
 		return nil, err
 	}

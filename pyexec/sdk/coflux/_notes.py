@@ -1,4 +1,7 @@
-"""What Annotated says beside a type: limits, a description and examples, as keywords of JSON Schema."""
+"""What Annotated says beside a type: limits, a description and examples, as keywords of JSON Schema.
+
+Limits stand apart, under "limits", where they refuse nothing. A node applies them at the desk and for webhooks.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,8 @@ def keywords(schema: dict[str, Any], notes: Sequence[Any]) -> dict[str, Any]:
     """What the notes add to the schema of a type. Notes that are not known say nothing."""
     types = [each.get("type") for each in schema.get("anyOf", [schema]) if each.get("type") != "null"]
     kind = str(types[0]) if len(types) == 1 else ""
-    names = _BOUNDS if kind in ("integer", "number") else _LENGTHS.get(kind, {})
+    decimal = kind == str(["number", "string"])
+    names = _BOUNDS if decimal or kind in ("integer", "number") else _LENGTHS.get(kind, {})
     found: dict[str, Any] = {}
     for note in notes:
         if isinstance(note, str) and not note.startswith("."):
@@ -25,15 +29,30 @@ def keywords(schema: dict[str, Any], notes: Sequence[Any]) -> dict[str, Any]:
             found.update(minimum=note.start, maximum=note.stop - 1)
         elif type(note).__module__.partition(".")[0] in ("pydantic", "annotated_types"):
             found.update(_of_library(note, names))
+    limits = {keyword: found.pop(keyword) for keyword in names.values() if keyword in found}
+    if limits:
+        found["limits"] = {**schema.get("limits", {}), **limits, **({"numberInText": True} if decimal else {})}
     return found
+
+
+def _number(limit: Any) -> float | None:
+    """A limit as JSON has it. That of a Decimal may be one itself, or a text."""
+    if type(limit) is int:
+        return limit
+    try:
+        number = float(limit)
+    except (TypeError, ValueError):
+        return None
+    if not math.isfinite(number):
+        return None
+    return int(number) if number.is_integer() and type(limit) is not float else number
 
 
 def _of_library(note: Any, names: dict[str, str]) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for part in (note, *getattr(note, "metadata", ())):
         for name, keyword in names.items():
-            limit: Any = getattr(part, name, None)
-            if type(limit) in (int, float) and math.isfinite(limit):
+            if (limit := _number(getattr(part, name, None))) is not None:
                 found[keyword] = limit
     if isinstance(getattr(note, "description", None), str):
         found["description"] = note.description

@@ -1,9 +1,11 @@
 """File: a path that travels with its content."""
 
 import dataclasses
+import importlib.util
 import pickle
 import tempfile
 import unittest
+from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, NamedTuple, TypedDict
 
@@ -85,9 +87,18 @@ class Files(unittest.TestCase):
         def noted(copies: Annotated[int | None, range(1, 6), "how many"], file: Annotated[File, ".csv", "the export"], free: Annotated[object, "x"]): ...
 
         schemas = _accepts.schemas(noted)
-        self.assertEqual([schemas["copies"][key] for key in ("minimum", "maximum", "description")], [1, 5, "how many"])
+        self.assertEqual(schemas["copies"], {"anyOf": [{"type": "integer"}, {"type": "null"}], "limits": {"minimum": 1, "maximum": 5}, "description": "how many"})
         self.assertEqual((schemas["file"]["description"], schemas["file"]["endings"]), ("the export", [".csv"]))
         self.assertNotIn("free", schemas)
+
+    @unittest.skipUnless(importlib.util.find_spec("pydantic"), "needs pydantic")
+    def test_a_decimal_has_limits(self):
+        from pydantic import Field
+
+        def pay(a: Annotated[Decimal, Field(gt=0, le=999.5)], b: Annotated[Decimal | None, Field(gt=Decimal(0), le="999.50")]): ...
+
+        limits = [schema["limits"] for schema in _accepts.schemas(pay).values()]
+        self.assertEqual(limits, [{"exclusiveMinimum": 0, "maximum": 999.5, "numberInText": True}] * 2)
 
     def test_endings_count_for_each_file(self):
         def noted(one: Annotated[File | None, ".pdf"], many: Annotated[list[File], ".pdf"]): ...

@@ -70,7 +70,7 @@ export function hintsOf({ kind, whole, endings, each, schema: s }) {
   const counted = (what) => limits && `${limits.charAt(0).toUpperCase()}${limits.slice(1)} ${what}.`;
   const hints = {
     number: [`${s.title ? title(s.title) : whole ? "A whole number" : "A number"}${limits && `, ${limits}`}.`],
-    decimal: ["A number."],
+    decimal: [`A number${limits && `, ${limits}`}.`],
     text: [counted("characters")],
     files: [endings?.length > 0 && `Takes ${endings.join(", ")}.`, counted("files")],
     lines: ["One in each line.", each?.texts && `Each is one of: ${each.texts.map((text) => JSON.parse(text)).join(", ")}.`, each?.type === "date" && "Write days like 2026-12-31.", counted("lines")],
