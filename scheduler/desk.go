@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// DeskRuns is how many runs of a person the desk remembers, and deskMemory for how long, milliseconds.
+	// DeskRuns is how many runs of a person the desk remembers, and DeskMemory for how long, milliseconds.
 	DeskRuns   = 50
-	deskMemory = 90 * 24 * 60 * 60 * 1000
+	DeskMemory = 90 * 24 * 60 * 60 * 1000
 	// deskMails is how many mails a user, token or link may wish for within mailWindow, milliseconds.
 	deskMails  = 30
 	mailWindow = 60 * 60 * 1000
@@ -75,7 +75,7 @@ func (d *decision) forgetDeskRuns() {
 	own := DeskRunsOf(&d.View, d.owner())
 	old := own[min(len(own), DeskRuns-1):]
 	for row := range d.OldestDeskRuns() {
-		if row.CreatedAt > d.now-deskMemory || len(old) >= DeskRuns {
+		if row.CreatedAt > d.now-DeskMemory || len(old) >= DeskRuns {
 			break
 		}
 		if !row.Wished() && !slices.Contains(old, row) {

@@ -72,7 +72,7 @@ func TestTheDeskForgetsOldRuns(t *testing.T) {
 	if own := DeskRunsOf(r.store.View(), colleague.Owner()); len(own) != DeskRuns+1 || own[DeskRuns].Run != wished {
 		t.Errorf("%d runs are remembered", len(own))
 	}
-	r.now += deskMemory
+	r.now += DeskMemory
 	r.startAtDesk(Unlimited("another"), w)
 	if own := DeskRunsOf(r.store.View(), colleague.Owner()); len(own) != 1 {
 		t.Errorf("%d old runs are remembered", len(own))

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/mail"
 	"net/url"
+	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -39,18 +40,29 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	for _, row := range scheduler.DeskRunsOf(v, sees.by.Owner()) {
-		if _, err := sees.workspace(v, row.Workspace); err != nil {
+		if _, err := sees.workspace(v, row.Workspace); err != nil || forgotten(v, row) {
 			continue
 		}
 		with, err := s.Archive.Beside(r.Context(), v, row.Run)
-		if err != nil {
+		if err != nil && r.Context().Err() != nil {
 			return err
 		}
+		if err != nil {
+			with = v
+		}
 		run, _ := newDeskRun(with, row)
+		if err != nil && run.Status == statusGone { // the request for that run says why
+			run.Status = statusUnavailable
+		}
 		doc.Runs = append(doc.Runs, run)
 	}
 	writeJSON(w, http.StatusOK, doc)
 	return nil
+}
+
+// forgotten tells whether a run is too old for the desk. Its row stays until somebody starts another one.
+func forgotten(v *state.View, row *state.DeskRun) bool {
+	return row.CreatedAt <= max(v.Time(), time.Now().UnixMilli())-scheduler.DeskMemory
 }
 
 // offers gives the definition of a workflow, if the request may start it at the desk.
@@ -137,7 +149,7 @@ func (s *Server) ownRun(w http.ResponseWriter, r *http.Request, id string) (*sta
 	}
 	v := reading.View
 	row := v.DeskRun(sees.by.Owner(), id)
-	if row == nil {
+	if row == nil || forgotten(v, row) {
 		return nil, nil, &Error{Code: scheduler.CodeNotFound, Message: "this is not among the things that you have started here"}
 	}
 	_, err = sees.workspace(v, row.Workspace)

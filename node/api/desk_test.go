@@ -1,7 +1,9 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -20,10 +22,16 @@ import (
 // give makes a run one that a principal has started at the desk.
 func (m *memory) give(id string, to scheduler.Principal) {
 	m.t.Helper()
-	run, scratch := m.store.View().Run(id), m.store.Scratch()
+	run := m.store.View().Run(id)
+	m.putAtDesk(&state.DeskRun{Owner: to.Owner(), Run: id, Workspace: run.Workspace, Module: run.Module, Target: run.Target, Parameters: []string{"a"}, CreatedAt: run.CreatedAt})
+}
+
+func (m *memory) putAtDesk(row *state.DeskRun) {
+	m.t.Helper()
+	scratch := m.store.Scratch()
 	if err := scratch.Try(func(tx *state.Tx) error {
 		tx.Put(&state.Setting{Name: state.SettingSchema, Value: int64(state.Introduced.Supports())})
-		tx.Put(&state.DeskRun{Owner: to.Owner(), Run: id, Workspace: run.Workspace, Module: run.Module, Target: run.Target, Parameters: []string{"a"}, CreatedAt: run.CreatedAt})
+		tx.Put(row)
 		return nil
 	}); err != nil {
 		m.t.Fatal(err)
@@ -193,4 +201,40 @@ func TestLimitsRefuseOnlyAtTheDeskAndForWebhooks(t *testing.T) {
 		h.says(h.call(`{"item":`+c.beyond+`}`), 400, c.says)
 		h.says(ask(h.s, "POST", "/api/submit_workflow", flow+`"arguments":[["json",`+strconv.Quote(c.beyond)+`]]}`), 200, "runId")
 	}
+}
+
+// brokenArchive cannot read one run.
+type brokenArchive struct {
+	Archive
+	run string
+}
+
+func (a brokenArchive) Beside(ctx context.Context, v *state.View, run string) (*state.View, error) {
+	if run == a.run {
+		return nil, errors.New("the file is damaged")
+	}
+	return a.Archive.Beside(ctx, v, run)
+}
+
+func TestTheDeskListsWhatItCanFor90Days(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory(t)
+		s, w := m.server(nil)
+		run := m.submit(w, "m", "flow").RunID
+		m.give(run, scheduler.Unlimited("anonymous"))
+		lost := *m.store.View().DeskRun(scheduler.Unlimited("anonymous").Owner(), run)
+		lost.Run, lost.CreatedAt = "Rlost", lost.CreatedAt-1
+		m.putAtDesk(&lost)
+		s.Archive = brokenArchive{s.Archive, lost.Run}
+		listed := func() []client.DeskRun { return decodeReply[client.Desk](t, ask(s, "GET", "/api/desk", "")).Runs }
+		if runs := listed(); len(runs) != 2 || runs[0].Status != "queued" || runs[1].Status != statusUnavailable {
+			t.Errorf("%+v", runs)
+		}
+		time.Sleep(scheduler.DeskMemory * time.Millisecond)
+		if runs := listed(); len(runs) != 0 {
+			t.Errorf("after 90 days: %+v", runs)
+		}
+		checkRefusal(t, ask(s, "GET", "/api/desk/run?runId="+run, ""), 404, "not_found", nil)
+	})
 }

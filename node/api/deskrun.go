@@ -18,6 +18,8 @@ import (
 const (
 	// statusGone is the state of a run of the desk whose record was removed.
 	statusGone = "gone"
+	// statusUnavailable is that of one whose record cannot be read from the archive.
+	statusUnavailable = "unavailable"
 	// maxDeskFiles is how many files of an asset the desk lists.
 	maxDeskFiles = 500
 )

@@ -26,7 +26,7 @@ type DeskRun struct {
 	Module      string `json:"module"`
 	Target      string `json:"target"`
 	CreatedAt   int64  `json:"createdAt"` // milliseconds since 1970
-	Status      string `json:"status"`    // queued, running, waiting, completed, failed, cancelled, or gone if its record was removed
+	Status      string `json:"status"`    // queued, running, waiting, completed, failed, cancelled, gone if its record was removed, or unavailable if that cannot be read now
 	Arguments   string `json:"arguments"` // in short
 }
 

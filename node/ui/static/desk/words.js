@@ -107,7 +107,7 @@ export function plainly({ status, code, message, hint }) {
 /** How a run stands. */
 export const STATES = {
   queued: "Waiting for its turn", running: "Working on it", waiting: "Waiting for somebody to answer a question",
-  completed: "Done", failed: "It did not work", cancelled: "Stopped", gone: "No longer kept",
+  completed: "Done", failed: "It did not work", cancelled: "Stopped", gone: "No longer kept", unavailable: "Cannot be shown right now",
 };
 
 export const isOver = (status) => !["queued", "running", "waiting"].includes(status);
