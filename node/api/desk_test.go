@@ -238,3 +238,21 @@ func TestTheDeskListsWhatItCanFor90Days(t *testing.T) {
 		checkRefusal(t, ask(s, "GET", "/api/desk/run?runId="+run, ""), 404, "not_found", nil)
 	})
 }
+
+func TestPreviewsKeepTheirPolicyThroughANodeThatIsBehind(t *testing.T) {
+	t.Parallel()
+	m := newMemory(t)
+	open, w := m.server(nil)
+	s, late := twoNodes(m, open)
+	m.register(w, "m", map[string]client.Definition{"report": {Parameters: []client.Parameter{{Name: "file", Schema: json.RawMessage(fileSchema)}}}})
+	token, _ := m.token(scheduler.RoleSubmit, 0, "default")
+	as := []string{"Authorization", "Bearer " + token}
+	file := decodeReply[client.File](t, ask(s, "PUT", "/api/upload_file?name=a&workspaceId="+w, "content", as...))
+	run := decodeReply[client.DeskStarted](t, ask(s, "POST", "/api/desk/start", `{"workspaceId":"`+w+`","module":"m","target":"report","values":{"file":{"asset":"`+file.Asset+`"}}}`, as...))
+	for how, want := range map[string]string{"": plainPolicy, "&page": reportPolicy, "&pdf": "frame-ancestors 'self'"} {
+		rep := ask(late, "GET", "/api/desk/file?runId="+run.RunID+"&key="+blob.KeyOf([]byte("content"))+how, "", as...)
+		if got := rep.Header().Values("Content-Security-Policy"); rep.Code != 200 || !slices.Equal(got, []string{want}) {
+			t.Errorf("%s: %d with %q", how, rep.Code, got)
+		}
+	}
+}

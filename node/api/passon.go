@@ -94,6 +94,9 @@ func PassTo(host string, transport http.RoundTripper, w http.ResponseWriter, r *
 		},
 		Transport: transport, FlushInterval: -1,
 		ModifyResponse: func(res *http.Response) error {
+			if res.Header.Get("Content-Security-Policy") != "" { // only that node knows what it sends
+				w.Header().Del("Content-Security-Policy")
+			}
 			for name := range w.Header() { // said already
 				res.Header.Del(name)
 			}
