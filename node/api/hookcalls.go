@@ -39,8 +39,11 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	noteOf(r).about("workspaceId", h.Workspace)
 	noteOf(r).about("name", h.Name)
 	now := max(reading.View.Time(), time.Now().UnixMilli())
-	body := bodyOfCall(w, r, h)
+	stranger := &unproven{ReadCloser: r.Body, total: &s.unprovenBytes}
+	defer stranger.release()
+	body := bodyOfCall(w, r, h, stranger)
 	err = s.prove(r, h, body)
+	stranger.release()
 	proven := err == nil
 	if proven {
 		noteOf(r).by(scheduler.Principal{Name: scheduler.WebhookCreator(h.Name)})
@@ -87,16 +90,19 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 }
 
 // bodyOfCall gives a function that reads the body when it is first needed, so that most strangers cost no memory.
-func bodyOfCall(w http.ResponseWriter, r *http.Request, h *state.Webhook) func() ([]byte, error) {
+func bodyOfCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, from io.ReadCloser) func() ([]byte, error) {
 	return sync.OnceValues(func() ([]byte, error) {
 		control := http.NewResponseController(w)
 		_ = control.SetReadDeadline(time.Now().Add(replyTime))
-		data, err := io.ReadAll(http.MaxBytesReader(w, r.Body, h.Terms.MaxSize))
+		data, err := io.ReadAll(http.MaxBytesReader(w, from, h.Terms.MaxSize))
 		_ = control.SetWriteDeadline(time.Now().Add(replyTime))
 		switch {
 		case errors.As(err, new(*http.MaxBytesError)):
 			return nil, &Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("the body has more than the %d bytes that the webhook takes", h.Terms.MaxSize),
 				Hint: "send less, or raise the limit with 'coflux webhooks update --max-size'"}
+		case errors.Is(err, errManyUnproven):
+			w.Header().Set("Connection", "close")
+			return nil, &Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "send the request again in a second, or to another node"}
 		case err != nil:
 			w.Header().Set("Connection", "close")
 			return nil, &Error{Code: scheduler.CodeBadRequest, Message: "the body did not arrive"}

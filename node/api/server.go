@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/coder/websocket"
@@ -91,6 +92,8 @@ type Server struct {
 
 	streams   streams
 	providers *openid.Providers
+	// unprovenBytes is bounded by maxUnproven.
+	unprovenBytes atomic.Int64
 }
 
 // New makes a server.
