@@ -35,9 +35,9 @@ func triggerCommands() []command {
 		{name: "triggers inspect", args: "TRIGGER", short: "Show a trigger, what it waits for, and its latest runs", min: 1, max: 1, make: func() options { return &triggersInspectOptions{} }},
 		{name: "triggers test", args: "TRIGGER", short: "Show what a trigger would find now, and start nothing", min: 1, max: 1, make: func() options { return &triggersTestOptions{} }},
 		{name: "triggers look", args: "TRIGGER", short: "Have a trigger look now, and start runs for what it finds", min: 1, max: 1, make: change("look", "Asked for a look of")},
-		{name: "triggers pause", args: "TRIGGER", short: "Pause a trigger, so that it neither looks nor starts runs", min: 1, max: 1, make: change("pause", "Paused")},
-		{name: "triggers resume", args: "TRIGGER", short: "Start a trigger that is paused", min: 1, max: 1, make: change("resume", "Resumed")},
-		{name: "triggers start", args: "TRIGGER", short: "The same as 'triggers resume'", min: 1, max: 1, hidden: true, make: change("resume", "Resumed")},
+		{name: "triggers pause", args: "TRIGGER...", short: "Pause triggers, so that they neither look nor start runs", min: 1, max: -1, make: change("pause", "Paused")},
+		{name: "triggers resume", args: "TRIGGER...", short: "Start triggers that are paused", min: 1, max: -1, make: change("resume", "Resumed")},
+		{name: "triggers start", args: "TRIGGER...", short: "The same as 'triggers resume'", min: 1, max: -1, hidden: true, make: change("resume", "Resumed")},
 		{name: "triggers forget", args: "TRIGGER", short: "Empty the memory of a trigger, so that everything is new to it", long: forgetHelp, min: 1, max: 1,
 			make: change("forget", "Emptied the memory of")},
 	}
@@ -59,6 +59,9 @@ func (o *triggersListOptions) run(ctx context.Context, a *app, _ []string) error
 	}
 	if a.json() {
 		return a.printJSON(doc.Raw)
+	}
+	if why := importFailure(ctx, c, ""); why != "" {
+		defer a.say("warning: triggers may be missing or run older code, because %s", why)
 	}
 	if len(doc.Value) == 0 {
 		fmt.Fprintln(a.stdout, "No triggers found.")
@@ -99,6 +102,8 @@ func triggerState(t client.Trigger) string {
 		return "failed " + t.Trouble
 	case t.Looked != nil && t.Looked.Waits != "":
 		return t.Looked.Waits + waiting
+	case t.Looked != nil && len(t.Looked.Notes) > 0 && t.Source.Kind == "function": // these are warnings
+		return t.Looked.Notes[0] + waiting
 	}
 	return "watches" + waiting
 }
@@ -110,14 +115,23 @@ func onNode(name string) string {
 	return " on " + name
 }
 
-// triggerOf finds a trigger by the name of its workflow.
+// triggerOf finds a trigger by the name of its workflow, or else by that of its function.
 func (a *app) triggerOf(ctx context.Context, word string) (c *client.Client, workspace, name string, err error) {
-	module, target, err := a.workflowOf(ctx, word)
-	if err != nil {
+	if c, workspace, err = a.workspace(ctx); err != nil {
 		return nil, "", "", err
 	}
-	c, workspace, err = a.workspace(ctx)
-	return c, workspace, module + "/" + target, err
+	module, target, err := a.workflowOf(ctx, word)
+	if err == nil {
+		return c, workspace, module + "/" + target, nil
+	}
+	doc, _ := c.Triggers(ctx, workspace, "") // without an answer, the first error counts
+	maps.DeleteFunc(doc.Value, func(_ string, t client.Trigger) bool {
+		return t.Source.Kind != "function" || t.Source.What[0] != strings.TrimSuffix(word, "()")
+	})
+	if names := slices.Collect(maps.Keys(doc.Value)); len(names) == 1 {
+		return c, workspace, names[0], nil
+	}
+	return nil, "", "", err
 }
 
 // triggersInspectOptions show one trigger.
@@ -268,7 +282,16 @@ type triggerChange struct{ verb, did string }
 func (o *triggerChange) AddFlags(*pflag.FlagSet) {}
 
 func (o *triggerChange) run(ctx context.Context, a *app, args []string) error {
-	c, workspace, name, err := a.triggerOf(ctx, args[0])
+	for _, word := range args {
+		if err := o.change(ctx, a, word); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *triggerChange) change(ctx context.Context, a *app, word string) error {
+	c, workspace, name, err := a.triggerOf(ctx, word)
 	if err != nil {
 		return err
 	}
@@ -297,8 +320,9 @@ func pausedTriggers(ctx context.Context, c *client.Client, workspace, program st
 	if len(names) == 0 {
 		return ""
 	}
+	which := "the triggers"
 	if len(names) > 10 {
-		names = append(names[:10], fmt.Sprintf("and %d more", len(names)-10))
+		names, which = names[:10], fmt.Sprintf("the first ten of %d triggers", len(names))
 	}
-	return fmt.Sprintf("Triggers begin paused here: %s. To start one: %s triggers resume %s", strings.Join(names, ", "), program, names[0])
+	return fmt.Sprintf("Triggers and schedules begin paused here. This starts %s:\n  %s triggers resume %s", which, program, strings.Join(names, " "))
 }

@@ -201,8 +201,11 @@ func (f *filesLook) explain(listing *newfiles.Listing, sorted newfiles.Sorted) {
 		f.said.Waits = fmt.Sprintf("waits until nothing has changed for %s: %s", wire.Millis(f.source.Rest), some(sorted.Waiting[0].Path, n))
 	}
 	f.mu.Unlock()
-	if listing.Others > 0 {
-		f.note("passes over what does not match: %s", some(listing.Other, listing.Others))
+	if sorted.Known > 0 {
+		f.note("passes over what it knows with the same size and time: %s", some(sorted.Example.Path, sorted.Known))
+	}
+	if first, count := listing.Others(); count > 0 {
+		f.note("passes over what does not match: %s", some(first, count))
 	}
 	if listing.Closed != "" {
 		f.note("passes over the folder %s, which may not be read", readable(listing.Closed))
@@ -211,10 +214,10 @@ func (f *filesLook) explain(listing *newfiles.Listing, sorted newfiles.Sorted) {
 
 // some names several files by one of them.
 func some(one string, count int) string {
-	if count == 1 {
-		return readable(one)
+	if one = strings.ReplaceAll(readable(one), "\n", `\n`); count == 1 {
+		return one
 	}
-	return fmt.Sprintf("%s and %d more", readable(one), count-1)
+	return fmt.Sprintf("%s and %d more", one, count-1)
 }
 
 func readable(name string) string { return strings.ToValidUTF8(name, "\uFFFD") }

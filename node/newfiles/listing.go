@@ -1,6 +1,7 @@
 package newfiles
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,9 +26,7 @@ type Listing struct {
 	// Marker is that of the trigger, "" for none.
 	Marker string
 	Files  []File
-	// Others counts the files beside them that do not match, and Other is one of these.
-	Others int
-	Other  string
+	others map[string]bool // the paths of files that one of the patterns does not match
 	// Closed is a folder below that of a pattern which may not be read, "" for none.
 	Closed  string
 	markers map[string]int64 // their times, by path
@@ -44,8 +43,11 @@ func (l *Listing) Add(p Pattern, rest string, stat func() (File, bool)) error {
 		return strings.HasSuffix(name, end) && !strings.HasSuffix(last, end)
 	})
 	if !marks && (temporary || !matches(p.parts, strings.Split(rest, "/"), false)) {
-		if !strings.HasPrefix(name, ".") {
-			l.Others, l.Other = l.Others+1, rest
+		if l.others == nil {
+			l.others = map[string]bool{}
+		}
+		if !temporary && !strings.HasPrefix(name, ".") && len(l.others) < MaxFiles {
+			l.others[p.Folder+rest] = true
 		}
 		return nil
 	}
@@ -63,8 +65,24 @@ func (l *Listing) Add(p Pattern, rest string, stat func() (File, bool)) error {
 	return nil
 }
 
-// AddFolder lists the folder of a pattern, and those below it in which something may match.
+// Others names the first of the files that no pattern matches, and counts them. Hidden and unfinished ones are not among them.
+func (l *Listing) Others() (first string, count int) {
+	for _, f := range l.Files {
+		delete(l.others, f.Path)
+	}
+	for name := range l.others {
+		first = min(cmp.Or(first, name), name)
+	}
+	return first, len(l.others)
+}
+
+// AddFolder lists the folder of a pattern, and those below it in which something may match. The plain name of a folder means all its files.
 func (l *Listing) AddFolder(ctx context.Context, p Pattern) error {
+	if name := p.Folder + p.parts[0]; !strings.ContainsAny(name, "*?[") {
+		if info, err := os.Stat(name); err == nil && info.IsDir() {
+			p = Pattern{Folder: name + "/", parts: []string{"*"}}
+		}
+	}
 	err := l.walk(ctx, p, "")
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

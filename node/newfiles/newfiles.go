@@ -27,6 +27,9 @@ const gatherFor = 5 * 60 * 1000
 type Sorted struct {
 	// Whole files are new and can get runs, the oldest first. Waiting ones are new, but may still be written.
 	Whole, Waiting []File
+	// Known counts the others, and Example is the newest of them.
+	Known   int
+	Example File
 	// Again is when the next file may be whole, 0 if time does not decide that.
 	Again time.Duration
 }
@@ -44,6 +47,9 @@ func (m *Memory) Sort(s *state.Source, l *Listing, now int64) (out Sorted) {
 		stamp, known := m.stamps[id]
 		if known && stamp <= started || m.first && s.SkipExisting {
 			m.stamps[id] = started
+			if out.Known++; out.Known == 1 || f.Changed > out.Example.Changed {
+				out.Example = f
+			}
 			continue
 		}
 		if s.Marker == "" && s.Rest > 0 && (!known || stamp > now) {

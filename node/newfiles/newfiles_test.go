@@ -33,6 +33,7 @@ func TestPatterns(t *testing.T) {
 		"*.csv":         "a.csv, e [1].csv",
 		"":              "B.CSV, a.csv, e [1].csv",
 		"a.csv":         "a.csv",
+		"sub":           "sub/g.csv",
 		"*.tmp":         "f.tmp",
 		".*":            ".hidden.csv",
 		"[!a]*.csv":     "e [1].csv",
@@ -56,6 +57,22 @@ func TestPatterns(t *testing.T) {
 		if got = strings.ReplaceAll(got, dir+"/", ""); got != want {
 			t.Errorf("%s: %s, want %s", pattern, got, want)
 		}
+	}
+}
+
+func TestOthersAreThoseThatNoPatternMatches(t *testing.T) {
+	t.Parallel()
+	var listing Listing
+	for _, pattern := range []string{"/in/*.csv", "/in/*.xlsx"} {
+		p, _ := Parse(pattern)
+		for _, name := range []string{"a.csv", "b.xlsx", "~$b.xlsx", ".c", "D.CSV"} {
+			if err := listing.Add(p, name, func() (File, bool) { return File{Path: "/in/" + name}, true }); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if first, count := listing.Others(); first != "/in/D.CSV" || count != 1 {
+		t.Errorf("%d others: %s", count, first)
 	}
 }
 

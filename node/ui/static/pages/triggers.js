@@ -21,7 +21,7 @@ export function Triggers({ workspace, query }) {
       ${all.length > 10 && html`<input type="search" aria-label="Filter the triggers" placeholder="Filter" value=${words} onInput=${(event) => setWords(event.target.value)} />`}
       <a class="button" href=${href("schedules")}>Schedules</a></span></div>
     ${problem && html`<p class="problem">${problem}</p>`}
-    ${value && all.length === 0 && html`<p>No workflow has a trigger. This starts one for each new file: <code>@workflow(on=new_files("/drop/*.csv"))</code>. <a href="docs/triggers">More about triggers</a></p>`}
+    ${value && all.length === 0 && html`<p>No workflow has a trigger. This starts one for each new file: <code>@workflow(on=new_files("/drop/*.csv"))</code></p><p><a href="docs/triggers">More about triggers</a></p>`}
     <div class="flows" role="list">${rows.slice(0, SHOWN).map(([name, t]) => html`<${Trigger} key=${name} workspace=${workspace} name=${name} trigger=${t} opened=${query.name === name} done=${refresh} />`)}</div>
     ${rows.length > SHOWN && html`<p class="quiet">${count(rows.length - SHOWN, "more trigger")}: use the filter to find them.</p>`}
     <${Webhooks} workspace=${workspace} />

@@ -13,7 +13,7 @@ export function Webhooks({ workspace }) {
   return html`<section aria-labelledby="webhooks">
     <h2 id="webhooks">Webhooks</h2>
     ${problem && html`<p class="problem">${problem}</p>`}
-    ${value?.length === 0 && html`<p>No workflow has an address. This lets a web request start one: <code>coflux webhooks add NAME MODULE/WORKFLOW</code>. <a href="docs/webhooks">More about webhooks</a></p>`}
+    ${value?.length === 0 && html`<p>No workflow has an address. This lets a web request start one: <code>coflux webhooks add NAME MODULE/WORKFLOW</code></p><p><a href="docs/webhooks">More about webhooks</a></p>`}
     ${value?.length > 0 && html`<div class="flows" role="list">${value.map((h) => html`<${Webhook} key=${h.path} workspace=${workspace} hook=${h} done=${refresh} />`)}</div>`}
   </section>`;
 }
