@@ -43,7 +43,11 @@ func (a Address) TellDesk(ctx context.Context, id string, createdAt int64, conte
 	subject += " " + told.Ending
 	body := subject + ".\n\n"
 	if told.Link != "" {
-		body += "See what came of it, in the browser in which you started it:\n" + told.Link + "\n\n"
+		where := ""
+		if strings.Contains(told.Link, "link=") { // its holder has no login
+			where = ", in the browser in which you started it"
+		}
+		body += "See what came of it" + where + ":\n" + told.Link + "\n\n"
 	}
 	a.mail.to = []*mail.Address{{Address: told.To}}
 	ctx, cancel := context.WithTimeout(ctx, patience)

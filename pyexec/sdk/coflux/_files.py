@@ -49,6 +49,19 @@ class File(_Path):
         _from_parts = _Path._from_parts
         _from_parsed_parts = _Path._from_parsed_parts
 
+    def rows(self, *columns: str) -> list[dict[str, Any]]:
+        """Reads a `.csv` or `.xlsx` as people save it, and gives a dict with the named columns for each row that is not empty, also one with a total.
+
+        Headings are found in any case and order, below a title, and on the first sheet that has them. A CSV may have commas, semicolons or tabs, and be
+        UTF-8, UTF-16 or Windows-1252. Its values are the texts as they stand there, such as "2,50". Workbooks need the package openpyxl, and
+        give numbers and dates. An empty cell is None. A file that does not fit raises a ValueError that tells its sender why.
+
+        columns: the headings.
+        """
+        from coflux import _sheets
+
+        return _sheets.rows(self, columns)
+
     def __reduce__(self) -> tuple[Any, ...]:
         return (fetch, (kept(self),)) if keeper.get() else (File, (str(self),))  # copies and sub-processes need the path alone
 

@@ -32,7 +32,7 @@ function valueOf({ id, field, start, optional, chosen }) {
   } else {
     const { value, validity } = document.getElementById(id);
     if (validity.badInput) throw new Error("This is not complete.");
-    if (value.trim() !== "") return value === start ? undefined : read(field, value);
+    if (value.trim() !== "") return value === start && field.kind !== "choice" ? undefined : read(field, value); // a choice is shown with the run
     if (start !== "" && !field.nullable) { // the default was removed
       if (field.kind === "lines" || field.type === "text") return read(field, "");
       throw new Error("Fill this in.");

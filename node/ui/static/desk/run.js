@@ -30,7 +30,7 @@ function Mail({ run, changed }) {
 function Standing({ run }) {
   switch (run.status) {
     case "failed": return run.problem ? html`<p class="lines">${run.problem}</p><p class="quiet">If you need help, give this number: ${run.runId}</p>`
-      : html`<p>Something went wrong that the person who made this has to look at. Give them this number: <b>${run.runId}</b></p>`;
+      : html`<p>Something went wrong${run.given.some((value) => value.references.length > 0) && ", perhaps because a file is not as expected"}. Ask the person who gave you the address, with this number: <b>${run.runId}</b></p>`;
     case "gone": return html`<p>It is too long ago, so its result was removed.</p>`;
   }
   return !isOver(run.status) && html`<progress aria-label=${STATES[run.status]}></progress><p>You can close this page. It goes on, and you find it here later.</p>`;
