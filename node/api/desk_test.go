@@ -256,3 +256,11 @@ func TestPreviewsKeepTheirPolicyThroughANodeThatIsBehind(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAddressOfAnotherPersonsFileLeadsToTheDesk(t *testing.T) {
+	t.Parallel()
+	s, _ := newMemory(t).server(nil)
+	if rep := ask(s, "GET", "/api/desk/file?runId=R1&key=ab", "", "Sec-Fetch-Dest", "document"); rep.Code != 303 || rep.Header().Get("Location") != "../../do/result?run=R1" {
+		t.Errorf("%d %v %s", rep.Code, rep.Header(), rep.Body)
+	}
+}

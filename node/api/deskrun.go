@@ -5,6 +5,7 @@ import (
 	"maps"
 	"mime"
 	"net/http"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/brief"
 	"github.com/coflux-mesh/coflux/node/notify"
+	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 const (
@@ -157,4 +159,14 @@ func shownAs(r *http.Request, name string) http.Header {
 	}
 	return http.Header{"Content-Type": {"application/pdf"}, "Content-Security-Policy": {"frame-ancestors 'self'"},
 		"Content-Disposition": {mime.FormatMediaType("inline", map[string]string{"filename": name})}}
+}
+
+// backToDesk leads a person who has opened the address of somebody's file to the desk, which asks for a login or explains the refusal. It tells whether it has.
+func backToDesk(w http.ResponseWriter, r *http.Request, e *Error) bool {
+	if r.URL.Path != "/api/desk/file" || r.Header.Get("Sec-Fetch-Dest") != "document" || e.Code != scheduler.CodeUnauthorized && e.Code != scheduler.CodeNotFound {
+		return false
+	}
+	w.Header().Set("Location", "../../do/result?"+url.Values{"run": {r.URL.Query().Get("runId")}}.Encode()) // relative, for proxies with a path
+	w.WriteHeader(http.StatusSeeOther)
+	return true
 }

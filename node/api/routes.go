@@ -236,6 +236,9 @@ func (s *Server) serve(h handler) http.Handler {
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	e := asError(err)
 	noteOf(r).refused(e.Code)
+	if backToDesk(w, r, e) {
+		return
+	}
 	if forwarded(r) {
 		w.Header().Set(errorCode, e.Code)
 	}

@@ -5,6 +5,16 @@ import { html, useEffect, useRef, useState } from "./view.js";
 
 const RETURN = "coflux-return";
 
+const leaving = new BroadcastChannel("coflux-logout");
+leaving.onmessage = () => location.reload();
+
+/** Logs out, and clears all tabs: the next person at this browser must find nothing in them. */
+export async function logOut() {
+  await post("/api/logout", {});
+  leaving.postMessage("");
+  location.reload();
+}
+
 /** A provider sends the browser back to the root of the page. This leads on to the desk if the login began there, and tells whether it does. */
 export function returnToDesk() {
   const to = sessionStorage.getItem(RETURN);
@@ -44,13 +54,14 @@ export function Login({ done, desk }) {
     <p class="problem" role="alert">${problem}</p>
     <button class="primary">Log in</button>
     ${providers.map((p) => html`<button key=${p.id} type="button" onClick=${() => ask(p)}>Log in with ${p.name}</button>`)}
-    ${desk ? html`<p class="quiet">It begins with cflx_. If you have none, ask the person who gave you the address.</p>`
-      : html`<p class="quiet">An administrator of the mesh makes one: <code>coflux tokens create</code>. The first one comes from <code>coflux-node admin-token</code> on a node.</p>`}
+    ${desk ? html`<p class="quiet">It begins with cflx_. If you were sent a link instead, open that link again. Otherwise, ask the person who gave you the address.</p>`
+      : html`<p class="quiet">An administrator of the mesh makes one: <code>coflux tokens create</code>. The first one comes from <code>coflux-node admin-token</code> on a node.</p>
+        <p><a href="do/">Only here to fill in a form? Go to the desk</a></p>`}
   </form></main>`;
 }
 
 /** The way out; nothing for people who needed no token. */
 export function Leave({ who }) {
   if (!who || who === "anonymous") return null;
-  return html`<button class="link" title=${who} onClick=${async () => { await post("/api/logout", {}); location.reload(); }}>Log out</button>`;
+  return html`<button class="link" title=${who} onClick=${logOut}>Log out</button>`;
 }

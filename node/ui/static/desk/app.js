@@ -1,8 +1,7 @@
 // The desk: the page for people who start workflows and do not write them.
 
-import { post } from "../api.js";
 import { locked } from "../connection.js";
-import { Login } from "../login.js";
+import { Login, logOut } from "../login.js";
 import { Markdown } from "../markdown.js";
 import { html, render, useEffect, useRef } from "../view.js";
 import { Form } from "./form.js";
@@ -75,9 +74,8 @@ function Desk() {
     return html`<main><${Heading} text="This link does not work" /><p>It may have expired, or it was not copied as a whole. If you came from a mail, open it in the browser in which you began.
       Otherwise, ask the person who gave it to you for a new one.</p></main>`;
   }
-  const leave = async () => { await post("/api/logout", {}); location.reload(); };
   return html`<header><span>${place.value.name && !byLink && html`<${To} to=${address("")}>All that you can do<//>`}</span>
-      ${desk?.who && html`<span class="quiet">${desk.who} · <button class="link" onClick=${leave}>Log out</button></span>`}</header>
+      ${desk?.who && html`<span class="quiet">${desk.who} · <button class="link" onClick=${logOut}>Log out</button></span>`}</header>
     <main>${error && html`<p class="away" role="alert">${error.status === 403 ? "You may not start anything here. Ask the person who gave you the address." : plainly(error)}</p>`}
       ${desk && html`<${View} desk=${desk} />`}</main>`;
 }

@@ -2,7 +2,7 @@
 
 import { post, rootPath } from "../api.js";
 import { html, useState } from "../view.js";
-import { To, asked, useAsked } from "./place.js";
+import { To, asked, byLink, useAsked } from "./place.js";
 import { Given, Result } from "./result.js";
 import { STATES, isOver, plainly, when } from "./words.js";
 
@@ -33,7 +33,7 @@ function Standing({ run }) {
       : html`<p>Something went wrong${run.given.some((value) => value.references.length > 0) && ", perhaps because a file is not as expected"}. Ask the person who gave you the address, with this number: <b>${run.runId}</b></p>`;
     case "gone": return html`<p>It is too long ago, so its result was removed.</p>`;
   }
-  return !isOver(run.status) && html`<progress aria-label=${STATES[run.status]}></progress><p>You can close this page. It goes on, and you find it here later.</p>`;
+  return !isOver(run.status) && html`<progress aria-label=${STATES[run.status]}></progress><p>You can close this page. It goes on, and you find it here later${byLink && " in this browser"}.</p>`;
 }
 
 /** back is the address of the form, if the person may still start the workflow. */
