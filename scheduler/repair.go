@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -62,7 +63,8 @@ func (r *RepairStep) decide(d *decision) (Answer, error) {
 			step.MemoKey = repairedKey(step.Module, step.Target, step.Arguments)
 		}
 		var repair *state.Repair
-		if i == 0 && (r.byHand() || r.Note != "" || old.Result == nil) {
+		if i == 0 {
+			r.dropAdded(d, &step, old)
 			repair = r.mend(&step)
 		}
 		d.Put(&step)
@@ -165,7 +167,7 @@ func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 		}
 	}
 	if again := r.repeated(d, chain); len(again) > 0 && !r.Repeat {
-		return &Error{Code: CodeWouldRepeat, Message: "these steps have succeeded and would run again, because they are neither durable nor memoised: " + namesText(again)}
+		return &Error{Code: CodeWouldRepeat, Message: "these steps have succeeded and would run again, because they were neither durable nor memoised when they ran, which no change of the code can make up for: " + namesText(again)}
 	}
 	return nil
 }
@@ -216,6 +218,28 @@ func namesText(counts map[string]int) string {
 		parts = append(parts, name)
 	}
 	return strings.Join(parts, ", ")
+}
+
+// dropAdded takes back the arguments that earlier repairs have added to a step which has failed, unless they are given again: one too many would stay for ever.
+func (r *RepairStep) dropAdded(d *decision, s *state.Step, latest *state.Execution) {
+	if outcome := Outcome(&d.View, latest.ID()); len(r.Arguments) == 0 || outcome == nil || outcome.Type == state.ResultValue {
+		return
+	}
+	keep := len(s.Arguments)
+	for e := range d.Attempts(s.ID()) {
+		if e.Repair == nil {
+			continue
+		}
+		for _, a := range e.Repair.Former {
+			if a.Added() {
+				keep = min(keep, a.Index)
+			}
+		}
+	}
+	for _, a := range r.Arguments {
+		keep = max(keep, a.Index+1)
+	}
+	s.Arguments = s.Arguments[:min(keep, len(s.Arguments))]
 }
 
 // mend gives a step its new arguments, and says what was done.
@@ -276,24 +300,68 @@ func refersToCalls(s *state.Step) bool {
 	})
 }
 
-// repairedFor finds the repaired step that stands in for a call which is not memoised. It stands in for one call of each attempt, so equal calls stay several.
+// repairedFor finds the repaired step that stands in for a call which is not memoised.
 func (d *decision) repairedFor(parent *state.Execution, r *SubmitStep, arguments []state.Value) *state.Execution {
 	if parent.Attempt == 1 {
 		return nil
 	}
-	for e := range d.Memoised(parent.Run, parent.Workspace, repairedKey(r.Module, r.Target, arguments)) {
-		caller := parentOf(&d.View, e.ID().StepID())
-		if caller == nil || caller.Step != parent.Step || caller.Lap != parent.Lap || d.LatestAttempt(e.ID().StepID()).Attempt != lastAttempt(&d.View, e).Attempt || !d.serves(e, parent, false) {
-			continue
-		}
-		taken := false
-		for h := range d.Hits(parent.ID()) {
-			id, _ := state.ParseExecutionID(h.Execution)
-			taken = taken || id.StepID() == e.ID().StepID()
-		}
-		if !taken && caller.Attempt != parent.Attempt {
+	key := repairedKey(r.Module, r.Target, arguments)
+	if failed := d.failedRepair(parent, key); failed != nil {
+		return failed
+	}
+	for e := range d.Memoised(parent.Run, parent.Workspace, key) {
+		if d.serves(e, parent, false) && d.standsIn(e, parent) {
 			return e
 		}
 	}
 	return nil
+}
+
+// failedRepair finds a step with a memo key that was repaired for this attempt of its caller, and has failed before the caller came to ask for it. The caller
+// gets that failure, as it would have if it had been faster. To call anew would run the task a second time, with the former arguments.
+func (d *decision) failedRepair(parent *state.Execution, key string) *state.Execution {
+	if parent.Attempt == 1 {
+		return nil
+	}
+	since := d.begunBy(parent).CreatedAt
+	// The call of a workflow counts as memoised also if its run has failed.
+	for _, newestFirst := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, parent.Workspace, key), d.Memoised(parent.Run, parent.Workspace, key)} {
+		for e := range newestFirst {
+			if e.CreatedAt < since {
+				break
+			}
+			if outcome := Outcome(&d.View, e.ID()); outcome != nil && outcome.Type != state.ResultValue && d.repairedSince(e, since) && d.standsIn(e, parent) {
+				return e
+			}
+		}
+	}
+	return nil
+}
+
+// repairedSince tells whether an attempt, or one that it follows from, was asked for by a person at a time or later.
+func (d *decision) repairedSince(e *state.Execution, since int64) bool {
+	for e != nil && e.Attempt > 1 && e.CreatedAt >= since {
+		before := retriedBy(&d.View, e)
+		if before == nil || e.Repair != nil {
+			return true
+		}
+		e = before
+	}
+	return false
+}
+
+// standsIn tells whether e is the present outcome of a call that an earlier attempt of parent has made. It stands in for one call of each attempt, so equal
+// calls stay several.
+func (d *decision) standsIn(e, parent *state.Execution) bool {
+	step := e.ID().StepID()
+	caller := parentOf(&d.View, step)
+	if caller == nil || caller.Step != parent.Step || caller.Lap != parent.Lap || caller.Attempt == parent.Attempt || d.LatestAttempt(step).Attempt != lastAttempt(&d.View, e).Attempt {
+		return false
+	}
+	for h := range d.Hits(parent.ID()) {
+		if id, _ := state.ParseExecutionID(h.Execution); id.StepID() == step {
+			return false
+		}
+	}
+	return true
 }

@@ -145,3 +145,37 @@ func TestRepairsAloneAndTheCache(t *testing.T) {
 		t.Errorf("another run has got %+v", got)
 	}
 }
+
+func TestACallerGetsTheFailureOfARepairThatEndedBeforeItAsked(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(*rig) string{"durable": func(r *rig) string { return r.durable() }, "ordinary": func(r *rig) string { return r.running() }} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			root := start(r)
+			middle := r.called(root, 1, "1", 0)
+			bad := r.called(middle, 1, "2", 0)
+			r.fails(bad, middle, root)
+			for _, index := range []int{1, 0} { // one too many, which the next repair drops
+				q := r.repair(bad, "")
+				q.Arguments = []state.Argument{{Index: index, Value: state.Value{Data: []byte("7")}}}
+				bad, middle, root = r.ok(q).ExecutionID, next(middle, 1), next(root, 1)
+				if s := r.store.View().Step(r.execution(bad).ID().StepID()); len(s.Arguments) != index+1 {
+					t.Errorf("the step has %d arguments", len(s.Arguments))
+				}
+				r.fails(bad)
+				if got := r.called(middle, 1, "2", 0); got != bad {
+					t.Fatalf("the task has got %s, want %s", got, bad)
+				}
+				r.fails(middle)
+				if got := r.called(root, 1, "1", 0); got != middle {
+					t.Fatalf("the workflow has got %s, want %s", got, middle)
+				}
+				r.fails(root)
+			}
+			e := r.execution(r.ok(r.repair(bad, "")).ExecutionID) // the code was mended
+			if got := r.execution(r.called(e.ID().String(), 1, "2", 0)); got.Attempt != 1 || got.Result != nil || e.Repair == nil {
+				t.Errorf("%+v has got %+v", e, got)
+			}
+		})
+	}
+}

@@ -97,7 +97,11 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	}
 	if key != "" {
 		own := run.Durable && r.Memo == nil
-		if found := d.memoised(parent, key, own, arguments); found != nil {
+		found := d.failedRepair(parent, key)
+		if found == nil {
+			found = d.memoised(parent, key, own, arguments)
+		}
+		if found != nil {
 			if own {
 				found = firstAttempt(&d.View, found) // as the call was answered, so that handles passed on are equal again
 			}

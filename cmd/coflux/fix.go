@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -25,7 +26,7 @@ again, Python's debugger opens at that line. The step really runs: it writes to 
   coflux fix             # runs the step again; an editor's debugger can run debug.py instead
   coflux fix --done      # deploys the change, and the run goes on
 
-With --done, a durable workflow keeps the results of its finished steps. For other workflows, the command names the steps that would run again, and asks.
+With --done, a workflow that was durable already keeps its finished steps. For others, the command names the steps that would run again, and asks.
 `
 
 // fixOptions run a step of a run on this machine, and let the run go on with repaired code.
@@ -60,6 +61,8 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 		if b, err = o.fetch(ctx, a, word); err != nil {
 			return err
 		}
+	default:
+		b.warnIfOutdated(ctx, a)
 	}
 	for _, difference := range b.Differences {
 		a.say("unlike on the node: %s", difference)
@@ -72,6 +75,39 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 		return nil
 	}
 	return b.debug(a)
+}
+
+// outdatedPatience is how long a step that needs no mesh waits for one.
+const outdatedPatience = 2 * time.Second
+
+// warnIfOutdated says that other code was deployed since the step was fetched, so that nobody works on a change which --done will refuse. Without a mesh, it says nothing.
+func (b *workbench) warnIfOutdated(ctx context.Context, a *app) {
+	if b.Deployment == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, outdatedPatience)
+	defer cancel()
+	c, workspace, err := b.connect(ctx, a)
+	if err != nil {
+		return
+	}
+	all, err := c.Deployments(ctx, workspace)
+	if err != nil {
+		return
+	}
+	current := all.Value[b.Deployment]
+	if key := versionOf(current, current.Version).Bundle; key != "" && key != b.Bundle {
+		a.say("warning: version %d of %s was deployed meanwhile, so --done will not deploy other code from this folder. Move the folder away, and fetch that version with 'coflux fix %s --current'.",
+			current.Version, b.Deployment, b.Word)
+	}
+}
+
+// connect gives the workspace from which the step was fetched, unless the user names another.
+func (b *workbench) connect(ctx context.Context, a *app) (*client.Client, string, error) {
+	if !a.opts.workspaceSet {
+		a.opts.workspace = b.Workspace
+	}
+	return a.workspace(ctx)
 }
 
 // debug runs the step in the foreground. Ctrl-C belongs to the debugger, so it does not end the process from here.
@@ -90,6 +126,9 @@ func (b *workbench) debug(a *app) error {
 		here += " --dir " + shellQuoted(above)
 	}
 	if errors.As(err, new(*exec.ExitError)) {
+		if a.password == nil {
+			a.say("No debugger opens, because there is no terminal in which you could type to it.")
+		}
 		a.say("Change the code in %s%c, and run the step again with 'coflux fix%s'.", shownDir(b.code()), filepath.Separator, here)
 		return errQuiet
 	}
@@ -101,10 +140,7 @@ func (b *workbench) debug(a *app) error {
 
 // finish deploys what was changed, and lets the run go on. It asks before it changes anything.
 func (o *fixOptions) finish(ctx context.Context, a *app, b *workbench) error {
-	if !a.opts.workspaceSet {
-		a.opts.workspace = b.Workspace
-	}
-	c, workspace, err := a.workspace(ctx)
+	c, workspace, err := b.connect(ctx, a)
 	if err != nil {
 		return err
 	}

@@ -42,6 +42,15 @@ def report():
 def charge(who, day: datetime.date):
     return f"{who} {100 // (day.year - 2026)}"
 
+@task
+def share(amount, parts: int):
+    return amount // parts
+
+@workflow(durable=True)
+def split():
+    time.sleep(0.2)  # a repaired step usually ends first
+    return share(12, 0)
+
 @workflow()
 def idle(seconds: int = 600):
     time.sleep(seconds)
@@ -94,15 +103,18 @@ func TestRepairOnARealNode(t *testing.T) {
 	id, stale := fail("shop/report"), fail("shop/report")
 	mended := strings.Replace(brokenShop, "float(row.amount)", `float(row.amount.replace(",", "."))`, 1)
 	see(1, "could not convert string to float: '0,5'", "fix", id, "--dir", dir)
+	see(1, "No debugger opens, because there is no terminal", "fix", id, "--dir", dir)
 	write("fix-"+id+"/code/shop.py", mended)
 	see(0, "total returned 45.0", "fix", "--dir", filepath.Join(dir, "fix-"+id, "code"))
 	see(0, "takes it back: shop.py", "fix", id, "--dir", dir, "--done")
 	see(0, "45", "runs", "result", id)
+	see(0, "repaired", "runs", "inspect", id)
 	see(0, "report returned 45.0", "fix", stale+":1", "--current", "--dir", dir)
 	if effects, _ := os.ReadFile(filepath.Join(dir, "effects")); len(effects) != 6 {
 		t.Errorf("fetch has run %d times for two runs", len(effects))
 	}
 	see(0, "version 2 of shop is current by now", "fix", stale, "--dir", dir, "--no-run")
+	see(0, "warning: version 2 of shop was deployed meanwhile", "fix", stale, "--dir", dir, "--no-run")
 	write("fix-"+stale+"/code/shop.py", mended+"# another change\n")
 	see(2, "would take that back", "fix", stale, "--dir", dir, "--done")
 
@@ -113,13 +125,22 @@ func TestRepairOnARealNode(t *testing.T) {
 	}
 
 	id = fail("shop/collect")
-	see(2, "neither durable nor memoised: fetch", "runs", "repair", id, "--value", "paid")
+	see(2, "no change of the code can make up for: fetch", "runs", "repair", id, "--value", "paid")
 	see(0, "goes on", "runs", "repair", id, "--value", "paid", "--note", "by phone", "--yes")
 	see(0, "result handed in: by phone", "runs", "inspect", id)
 	see(0, "paid", "runs", "result", id)
 	id = fail("shop/collect")
 	see(0, "goes on", "runs", "repair", id+":charge", "--arg", "1=007", "--arg", "2=2030-01-01", "--yes")
 	see(0, "007 25", "runs", "result", id)
+
+	id = fail("shop/split")
+	see(2, "arguments of a task go by position", "runs", "repair", id+":share", "--arg", "parts=1")
+	see(1, "unsupported operand", "runs", "repair", id+":share", "--arg", "2=abc")
+	see(1, "TypeError", "runs", "repair", id, "--arg", "3=1")
+	see(0, "Run "+id+" has completed.", "runs", "repair", id+":share", "--arg", "2=4")
+	if got := run(t, host, "runs", "inspect", "-o", "json", id); len(gjson.Get(got, "steps").Map()) != 2 {
+		t.Errorf("the task was called anew: %s", got)
+	}
 	cancel()
 	if code := <-ended; code != 0 {
 		t.Errorf("status %d: %s", code, errs.String())

@@ -22,7 +22,7 @@ Without a step, this repairs the one that has made the run fail. Values are writ
 
 --arg names an argument by its position, from 1, and that of a workflow also by its name. The others stay as they were.
 
-A workflow that has failed goes on with the repaired step. If it is not durable, its other steps run again: the command names them and asks first.
+A workflow that has failed goes on with the repaired step. If it was not durable when it ran, its other steps run again: the command names them and asks first.
 `
 
 // goOnOptions say how a run goes on after a repair.
@@ -67,7 +67,9 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 		return err
 	}
 	r := client.RepairRequest{Step: found.id(), Note: o.note, Alone: o.alone}
+	did := "Step %s, %s, has the result that you gave."
 	if len(o.named) > 0 {
+		did = "Step %s, %s, runs with the other arguments."
 		r.Arguments, err = replacedArguments(ctx, c, workspace, found.Step, o.named)
 	} else if r.Result, err = typedText(o.value, client.Parameter{}); err != nil {
 		err = fmt.Errorf("--value is not JSON: %w", err)
@@ -78,7 +80,7 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 	if err := o.agree(ctx, a, c, workspace, &r); err != nil {
 		return err
 	}
-	return o.goOn(ctx, a, c, workspace, r, "Repaired step "+found.id()+", "+found.Target+".")
+	return o.goOn(ctx, a, c, workspace, r, fmt.Sprintf(did, found.id(), found.Target))
 }
 
 // replacedArguments are JSON texts by position. An argument that was a text stays one, also if it looks like a number.
@@ -94,13 +96,16 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 		if err != nil {
 			position = 1 + slices.IndexFunc(parameters, func(p client.Parameter) bool { return p.Name == name })
 		}
+		if position < 1 && err != nil && len(parameters) == 0 && step.StepNumber > 1 {
+			return nil, &hintError{fmt.Errorf("--arg %s: the arguments of a task go by position, not by name", name), "count from 1, as in --arg 1=VALUE. The call was " + callText(step)}
+		}
 		if position < 1 {
 			return nil, &hintError{fmt.Errorf("the mesh knows no parameter %s of %s", name, step.Target), "give its position, from 1, as in --arg 1=VALUE. The call was " + callText(step)}
 		}
 		var parameter client.Parameter
 		if position <= len(parameters) {
 			parameter = parameters[position-1]
-		} else if position <= len(step.Arguments) && strings.HasPrefix(string(step.Arguments[position-1].Data), `"`) {
+		} else if wasText(step, position) {
 			parameter.Annotation = new("str")
 		}
 		if texts[strconv.Itoa(position)], err = typedText(typed, parameter); err != nil {
@@ -108,6 +113,17 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 		}
 	}
 	return texts, nil
+}
+
+// wasText tells whether a step was called with a text at a position. What earlier repairs have put there does not count: it may have been a slip.
+func wasText(s *client.Step, position int) bool {
+	latest, _ := s.Latest()
+	for attempt := 2; attempt <= latest; attempt++ {
+		if e := s.Executions[strconv.Itoa(attempt)]; e != nil && e.Repair != nil && slices.Contains(e.Repair.Arguments, position) {
+			return slices.Contains(e.Repair.Texts, position)
+		}
+	}
+	return position <= len(s.Arguments) && strings.HasPrefix(string(s.Arguments[position-1].Data), `"`)
 }
 
 // agree finds out whether a repair would be refused, and asks the user if steps would run again.
@@ -150,13 +166,19 @@ func (o *goOnOptions) goOn(ctx context.Context, a *app, c *client.Client, worksp
 		return nil
 	}
 	if got.GoesOn != "" {
-		return a.waitRun(ctx, c, workspace, got.GoesOn, nil)
+		if err = a.waitRun(ctx, c, workspace, got.GoesOn, nil); err == nil {
+			a.say("Run %s has completed.", got.GoesOn)
+		}
+		return err
 	}
 	e, err := parseExecution(got.ExecutionID)
 	if err != nil {
 		return err
 	}
-	return a.waitStep(ctx, c, workspace, e)
+	if err = a.waitStep(ctx, c, workspace, e); err == nil {
+		a.say("Step %s has completed.", e.stepID())
+	}
+	return err
 }
 
 // brokenStep is a step with the run that it belongs to.

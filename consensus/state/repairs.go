@@ -14,3 +14,6 @@ type Argument struct {
 	Index int   `codec:"i"`
 	Value Value `codec:"v"`
 }
+
+// Added tells of one in Repair.Former that the step did not have it before.
+func (a Argument) Added() bool { return len(a.Value.Data) == 0 && a.Value.BlobKey == "" }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -80,8 +81,11 @@ func newRepairDoc(r *state.Repair) *client.Repair {
 	doc := &client.Repair{HandedIn: r.HandedIn, Note: r.Note}
 	var before []state.Value
 	for _, a := range r.Former {
-		if doc.Arguments = append(doc.Arguments, a.Index+1); len(a.Value.Data) > 0 || a.Value.BlobKey != "" {
+		if doc.Arguments = append(doc.Arguments, a.Index+1); !a.Added() {
 			before = append(before, a.Value)
+		}
+		if bytes.HasPrefix(a.Value.Data, []byte(`"`)) {
+			doc.Texts = append(doc.Texts, a.Index+1)
 		}
 	}
 	doc.Before = brief.Arguments(before)
@@ -137,8 +141,12 @@ func firstArguments(v *state.View, s *state.Step) []state.Value {
 			continue
 		}
 		for _, a := range slices.Backward(e.Repair.Former) {
-			if arguments[a.Index] = a.Value; len(a.Value.Data) == 0 && a.Value.BlobKey == "" {
+			switch {
+			case a.Index >= len(arguments): // a later repair has dropped it
+			case a.Added():
 				arguments = arguments[:a.Index]
+			default:
+				arguments[a.Index] = a.Value
 			}
 		}
 	}

@@ -30,6 +30,7 @@ type Repair struct {
 	HandedIn  bool   `json:"handedIn,omitempty"`  // its result was given by hand
 	Arguments []int  `json:"arguments,omitempty"` // the positions of those that were replaced, from 1
 	Before    string `json:"before,omitempty"`    // what they were before, in short
+	Texts     []int  `json:"texts,omitempty"`     // the positions of those that were texts before
 	Note      string `json:"note,omitempty"`
 }
 

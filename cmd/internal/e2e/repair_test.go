@@ -1,0 +1,71 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+const sums = `
+from coflux import task, workflow
+
+
+@task()
+def total(name, rows, parts):
+    return sum(rows["a"]) // parts
+
+
+@workflow(durable=True)
+def report():
+    return total("007", {"a": [1, 83]}, 0)
+`
+
+// TestRepairOnThePage repairs a step in a low window, with a slip first.
+func TestRepairOnThePage(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	chromium(t)
+	m := newMesh(t)
+	m.write("sums.py", sums)
+	n := m.add("--repo", "sums")
+	m.ready()
+	run := document[struct{ RunID string }](n, "submit", "sums/report", "--no-wait").RunID
+	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
+	page.call("Runtime.enable", nil)
+	page.look(1400, 600, "light")
+	page.shows("ZeroDivisionError", "Retry")
+	page.eval(`document.querySelector("[role=tree]").focus()`)
+	page.press("Home", "j")
+	click := func(label string) {
+		t.Helper()
+		button := fmt.Sprintf(`[...document.querySelectorAll("button")].find((b) => b.textContent === %q && !b.disabled)`, label)
+		page.is("true", "!!"+button)
+		page.eval(button + ".click()")
+	}
+	enter := func(field, text string) {
+		t.Helper()
+		input := fmt.Sprintf(`document.getElementById("repair-%s")`, field)
+		page.is("true", "!!"+input)
+		page.eval(fmt.Sprintf(`%s.value = %q; %[1]s.dispatchEvent(new Event("input"))`, input, text))
+	}
+	page.shows("step 2")
+	click("Hand in the result…")
+	page.is("repair-result", `document.activeElement.id`)
+	page.is("true", `document.querySelector(".repair .primary").getBoundingClientRect().bottom <= innerHeight`)
+	enter("result", "{'a': 1}")
+	click("Hand it in")
+	page.shows("The result is not JSON. Texts and keys need double quotes")
+	click("Other arguments…")
+	page.is(`007|{"a": [1, 83]}|0|`, `[...document.querySelectorAll(".repair input")].map((i) => i.value).join("|")`)
+	enter("3", "abc")
+	click("Run the step")
+	page.shows("TypeError", "Arguments changed from 0")
+	page.is("true", `document.body.textContent.includes("Failed after") && !document.querySelector(".repair")`)
+	click("Other arguments…")
+	enter("3", "2")
+	click("Run the step")
+	page.shows("Completed in")
+	if len(page.mistakes) > 0 {
+		t.Errorf("scripts have failed: %s", strings.Join(page.mistakes, "\n"))
+	}
+}
