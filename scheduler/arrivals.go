@@ -108,7 +108,7 @@ func (r *NoteFound) remember(d *decision, t *state.Trigger) (err error) {
 // followRuns gives the triggers that follow workflows an arrival for each run that an execution has ended: its own, and those that waited for its result
 // in the cache.
 func (d *decision) followRuns(last *state.Execution) {
-	if last.Step != 1 || !d.AnyFollowers() {
+	if last.Step != 1 || last.Result.Retry > 0 || !d.AnyFollowers() {
 		return
 	}
 	result := Outcome(&d.View, last.ID())

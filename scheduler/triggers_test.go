@@ -288,3 +288,14 @@ func TestACircleOfANodeStartsNothing(t *testing.T) {
 		t.Errorf("runs for %q, because %q", r.started("a"), why)
 	}
 }
+
+func TestAResultByHandIsFollowedOnce(t *testing.T) {
+	t.Parallel()
+	r := newTriggerRig(t, drop)
+	r.ready("S1", r.w)
+	r.ok(r.registration("a", "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}}))
+	r.ok(&RepairStep{RequestID: ulidAt(r.now), Workspace: r.w, Step: r.ok(submitRun(r.w, r.now)).StepID, Result: &state.Value{Data: []byte("1")}})
+	if got := r.started("a"); got != "1" {
+		t.Errorf("runs for %q", got)
+	}
+}
