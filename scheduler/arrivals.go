@@ -192,9 +192,6 @@ func (b *batch) workOff(t *state.Trigger) bool {
 }
 
 func (d *decision) workOff(t state.Trigger, most int) error {
-	if d.archived(t.Workspace) {
-		t.Waiting, t.Staging, t.Untidy = 0, "", true
-	}
 	if t.Waiting > 0 {
 		most = min(most, t.Waiting, arrivalBurst-int(t.Started%arrivalBurst))
 	}

@@ -251,6 +251,7 @@ func TestLooksThatNeverEndDoNotPileUp(t *testing.T) {
 	if n := len(slices.Collect(r.store.View().AllArrivals(r.w))); n != 2 {
 		t.Errorf("%d arrivals", n)
 	}
+	r.ok(r.look("L4", 0, true, slices.Repeat([]string{"a"}, arrivalBurst+1)...)) // some still wait when the workspace is archived
 	r.ok(&ArchiveWorkspace{Workspace: r.w})
 	r.drain()
 	if n := len(slices.Collect(r.store.View().AllArrivals(r.w))); n != 0 || r.trigger() != nil {
