@@ -63,7 +63,7 @@ def _tables(path: Path) -> Iterator[Iterable[Sequence[Any]]]:
     if data.startswith(b"\xd0\xcf\x11\xe0"):
         raise ValueError(f"{path.name} has the old format of Excel, or a password. Save it as .xlsx without a password, or as .csv.")
     text = _text(data)
-    for separator in ",;\t|":
+    for separator in ";,\t|":  # a single column fits the first one, and may have decimal commas
         yield _records(text, separator)
 
 

@@ -30,6 +30,12 @@ class Rows(unittest.TestCase):
             with self.subTest(content):
                 self.assertEqual(self.rows(content), WANTED)
 
+    def test_one_column_with_decimal_commas(self) -> None:
+        with tempfile.TemporaryDirectory() as directory:
+            file = File(directory, "one.csv")
+            file.write_bytes(b"Amount\n12,50\n")
+            self.assertEqual(file.rows("amount"), [{"amount": "12,50"}])
+
     def test_what_is_wrong_gets_a_sentence(self) -> None:
         for content, sentence in [
             (b"Region;Amount\n", "sales.csv has no column with the heading net_amount."),
