@@ -1,6 +1,7 @@
 package state
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -9,12 +10,12 @@ import (
 	"testing"
 )
 
-// kept are fields on which no decision of an older version has to depend, because it keeps what it does not know.
-var kept = []string{"notices Trouble", "workspaces PausedAt", "workspaces PausedBy", "executions CreatedBy", "schedules PausedAt", "schedules PausedBy", "runs Labels",
-	"executions Used", "executions Expects", "executions FailedItems", "served Peaks", "holds Expects", "runs FirstBy", "runs FirstSchedule"}
+// kept lists unreleased fields, as "table Field", on which no decision of an older version depends.
+// Older versions preserve fields that they do not know.
+var kept = []string{}
 
-// testdata/fields.baseline has the fields of all rows that the baseline knows. A field or table that came later is in Introduced, unless it is only
-// kept.
+// testdata/fields.baseline lists the fields of all rows as of the released schema. A later field
+// or table needs a row with a higher number in Introduced, unless it is listed in kept.
 func TestNewFieldsAreIntroduced(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(filepath.Join("testdata", "fields.baseline"))
@@ -24,10 +25,44 @@ func TestNewFieldsAreIntroduced(t *testing.T) {
 	known := append(strings.Split(string(text), "\n"), kept...)
 	for _, s := range specs {
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(s.empty()).Elem()) {
-			introduced := func(one Format) bool { return one.Table == s.number && (one.Field == "" || one.Field == f.Name) }
-			if name := s.name + " " + f.Name; !f.Anonymous && f.IsExported() && !slices.Contains(known, name) && !slices.ContainsFunc(Introduced, introduced) {
-				t.Errorf("%s is newer than the baseline: add a row to Introduced, or say here that older versions need not know it", name)
+			introduced := func(one Format) bool {
+				return one.Schema > Released && one.Table == s.number && (one.Field == "" || one.Field == f.Name)
 			}
+			if name := s.name + " " + f.Name; !f.Anonymous && f.IsExported() && !slices.Contains(known, name) && !slices.ContainsFunc(Introduced, introduced) {
+				t.Errorf("%s is not in a released schema: add a row with Schema: %d to Introduced, or list it in kept", name, Released+1)
+			}
+		}
+	}
+}
+
+// A node that supports a released schema number accepts every format with that number, so the rows
+// of such a schema are frozen in testdata/schemas.released. Only What may be reworded.
+func TestReleasedSchemasAreFrozen(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile(filepath.Join("testdata", "schemas.released"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	frozen := strings.Split(strings.TrimSpace(string(text)), "\n")
+	var rows []string
+	for _, f := range Introduced {
+		if f.Schema > Released {
+			continue
+		}
+		subject := "request " + f.Request
+		if f.Table != 0 {
+			subject = fmt.Sprintf("table %d", int(f.Table))
+		}
+		rows = append(rows, strings.TrimSpace(fmt.Sprintf("%d %s %s %s", f.Schema, f.Release, subject, f.Field)))
+	}
+	for _, row := range rows {
+		if !slices.Contains(frozen, row) {
+			t.Errorf("%q was added to a released schema, or changed in it: use the next number, Schema: %d", row, Released+1)
+		}
+	}
+	for _, row := range frozen {
+		if !slices.Contains(rows, row) {
+			t.Errorf("%q was removed from a released schema, or changed in it: restore it, and use the next number, Schema: %d, for the change", row, Released+1)
 		}
 	}
 }

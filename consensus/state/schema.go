@@ -9,6 +9,10 @@ import (
 // Baseline is the schema number of every format that Introduced does not name: what commit 4ed3e10 knows.
 const Baseline = 1
 
+// Released is the highest schema number that a commit in .ci/baseline supports. A node that reports
+// this number understands exactly the formats it had then, so a new format needs a higher one.
+const Released = 2
+
 // Introduced says which schema number introduced what. It is the one table of formats that older versions of the program do
 // not understand. The leader writes such a format only when the committed schema number allows it, and it raises that
 // number when every node supports it (scheduler/schema.go). Rows are for ever.
