@@ -1,0 +1,36 @@
+package main
+
+import (
+	"net/http"
+	"strings"
+)
+
+const fakeCalendars = `{
+"bank": {"country":"DE","countryName":"Germany","weekend":["sat","sun"],"files":["closed.ics"],"until":"2040-12-31","problem":"","changedAt":1795417523552,"changedBy":"ann",
+	"days":[{"date":"2026-12-19","working":true,"from":"hand"},{"date":"2026-12-24","name":"Christmas Eve","from":"closed.ics"},{"date":"2026-12-25","name":"Christmas Day","from":"DE"}]},
+"shop": {"country":"","countryName":"","weekend":[],"files":[],"until":"","problem":"","changedAt":1795417523552,"changedBy":"","days":[]}}`
+
+// calendarRoutes serves calendars. A schedule uses the calendar bank, and the project empty has none.
+func (n *fakeNode) calendarRoutes(mux *http.ServeMux, text func(string) http.HandlerFunc) {
+	mux.HandleFunc("GET /topics/calendars", func(w http.ResponseWriter, r *http.Request) {
+		doc := fakeCalendars
+		if year := r.URL.Query().Get("year"); year != "" {
+			doc = strings.ReplaceAll(doc, "2026-", year+"-")
+		}
+		if r.Header.Get("X-Project") == "empty" {
+			doc = "{}"
+		}
+		text(doc)(w, r)
+	})
+	mux.HandleFunc("POST /api/set_calendar", n.change)
+	mux.HandleFunc("POST /api/delete_calendar", n.changeNamed(func(w http.ResponseWriter, r namedRequest) {
+		switch r.Name {
+		case "shop":
+			w.WriteHeader(http.StatusNoContent)
+		case "bank":
+			refuse(w, 400, `{"error":"bad_request","message":"calendar bank is in use: schedule nightly of workspace default follows it","hint":"first change or delete the schedules that name it"}`)
+		default:
+			refuse(w, 404, `{"error":"not_found","message":"there is no calendar `+r.Name+`","hint":"'coflux calendars' lists those that exist"}`)
+		}
+	}))
+}

@@ -1,0 +1,104 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+)
+
+// fakeTriggers has a trigger of each kind, and one in each state.
+const fakeTriggers = `{
+"example1.repo/my_workflow": {"module":"example1.repo","target":"my_workflow","watches":"/drop/*.csv",
+	"source":{"kind":"files","what":["/drop/*.csv"],"every":10000,"rest":5000,"copy":true,"batch":10},"paused":false,
+	"looked":{"at":1795417523552,"node":"alpha","runs":2,"found":["/drop/a.csv","/drop/b.csv"],"notes":["1 file is still changing"],"output":[]},
+	"looking":false,"next":1795417533552,"waiting":1,"started":7,
+	"past":[{"at":1795417500000,"runId":"Rbad","what":"/drop/a.csv"},{"at":1795417523552,"runId":"Rgood","what":"/drop/b.csv"}]},
+"shop/confirm": {"module":"shop","target":"confirm","watches":"new_orders()",
+	"source":{"kind":"function","what":["new_orders"],"every":60000},"paused":false,
+	"looked":{"at":1795417523552,"node":"beta","error":"OSError: no database","runs":0,"found":[],"notes":[],"output":["connecting"]},
+	"looking":true,"next":null,"waiting":0,"started":0,"past":[]},
+"shop/report": {"module":"shop","target":"report","watches":"successful runs of etl.load",
+	"source":{"kind":"finished","what":["etl.load"]},"paused":true,"pausedBy":"ann",
+	"looked":null,"looking":false,"next":null,"waiting":0,"started":0,"past":[]}}`
+
+// fakePolls are the responses to test_trigger.
+var fakePolls = map[string]string{
+	"example1.repo/my_workflow": `{"at":1795417523552,"node":"alpha","runs":3,"found":["/drop/a.csv","/drop/b.csv"],"notes":["1 file is still changing"],"output":[]}`,
+	"shop/confirm":              `{"at":1795417523552,"node":"beta","error":"OSError: no database","runs":0,"found":[],"notes":[],"output":["connecting"]}`,
+	"shop/report":               `{"at":1795417523552,"runs":0,"found":[],"notes":[],"output":[]}`,
+}
+
+const fakeWebhooks = `[
+{"name":"orders","path":"/hooks/H1","module":"example1.repo","target":"my_workflow","body":null,"headers":{},"wait":0,"perMinute":60,"maxSize":1048576,
+	"renewedAt":1795417500000,"renewedBy":null,"pausedAt":null,"pausedBy":null,"calledAt":1795417523552,"outcome":"started","runId":"Rgood","status":"completed",
+	"refusedAt":null,"refusal":null,"trouble":null},
+{"name":"pushes","path":"/hooks/H2","module":"ci","target":"build","body":"payload","headers":{"event":"X-GitHub-Event"},"wait":20000,"perMinute":1,"maxSize":26214400,
+	"renewedAt":1795417500000,"renewedBy":"ann","pausedAt":1795417510000,"pausedBy":"joe","calledAt":1795417505000,"outcome":"pinged","runId":null,"status":null,
+	"refusedAt":1795417523552,"refusal":"the webhook is paused","trouble":null}]`
+
+// namedRequest has the fields of a change that the fake's response depends on.
+type namedRequest struct{ Name, Secret string }
+
+// changeNamed returns a handler that records a change and then calls respond.
+func (n *fakeNode) changeNamed(respond func(http.ResponseWriter, namedRequest)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		var request namedRequest
+		_ = json.Unmarshal(body, &request)
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		recorded := httptest.NewRecorder()
+		if n.change(recorded, r); recorded.Code != http.StatusNoContent {
+			refuse(w, recorded.Code, recorded.Body.String())
+			return
+		}
+		respond(w, request)
+	}
+}
+
+// triggerRoutes serves triggers and webhooks. The workspace staging has none.
+func (n *fakeNode) triggerRoutes(mux *http.ServeMux, text func(string) http.HandlerFunc) {
+	mux.HandleFunc("GET /topics/workspaces/W1/triggers", text(fakeTriggers))
+	mux.HandleFunc("GET /topics/workspaces/W3/triggers", text("{}"))
+	mux.HandleFunc("GET /topics/workspaces/W1/webhooks", text(fakeWebhooks))
+	mux.HandleFunc("GET /topics/workspaces/W3/webhooks", text("[]"))
+
+	noTrigger := func(w http.ResponseWriter, name string) {
+		refuse(w, 404, `{"error":"not_found","message":"there is no trigger `+name+`","hint":"'coflux triggers' shows those that exist"}`)
+	}
+	mux.HandleFunc("POST /api/test_trigger", func(w http.ResponseWriter, r *http.Request) {
+		var request namedRequest
+		_ = json.NewDecoder(r.Body).Decode(&request)
+		if poll, ok := fakePolls[request.Name]; ok {
+			_, _ = io.WriteString(w, poll)
+		} else {
+			noTrigger(w, request.Name)
+		}
+	})
+	for _, verb := range []string{"look", "pause", "resume", "forget"} {
+		mux.HandleFunc("POST /api/"+verb+"_trigger", n.changeNamed(func(w http.ResponseWriter, r namedRequest) {
+			if _, ok := fakePolls[r.Name]; ok {
+				w.WriteHeader(http.StatusNoContent)
+			} else {
+				noTrigger(w, r.Name)
+			}
+		}))
+	}
+	for _, verb := range []string{"add", "update", "renew", "pause", "resume", "remove"} {
+		mux.HandleFunc("POST /api/"+verb+"_webhook", n.changeNamed(func(w http.ResponseWriter, r namedRequest) {
+			switch exists := r.Name == "orders" || r.Name == "pushes"; {
+			case verb == "add" && exists:
+				refuse(w, 400, `{"error":"bad_request","message":"there is a webhook `+r.Name+` already","hint":"'coflux webhooks update' changes it"}`)
+			case verb != "add" && !exists:
+				refuse(w, 404, `{"error":"not_found","message":"the workspace has no webhook `+r.Name+`"}`)
+			case verb == "add" || verb == "renew":
+				fmt.Fprintf(w, `{"name":%q,"path":"/hooks/H3","secret":%q}`, r.Name, cmp.Or(r.Secret, "s+cret="))
+			default:
+				w.WriteHeader(http.StatusNoContent)
+			}
+		}))
+	}
+}
