@@ -59,6 +59,8 @@ def monthly_report(
 @workflow()
 def payroll():
     """Not for the office."""
+    Path("slip.txt").write_text("paid")
+    return File("slip.txt")
 `
 
 // postbox is a mail server that hands on what it is sent.
@@ -93,6 +95,30 @@ func (b *tab) use(button string, fields ...string) {
 	}
 	b.is("true", `Boolean(window.pressed = [...document.querySelectorAll("button, a")].find((b) => b.innerText === "`+button+`" && b.offsetParent && !b.disabled))`)
 	b.eval(`pressed.click()`)
+}
+
+// hides fails if a secret is in the tab's URL, its back and forward history, or the page's markup.
+func (b *tab) hides(secret string) {
+	b.t.Helper()
+	var history struct{ Entries []struct{ URL string } }
+	if err := json.Unmarshal(b.call("Page.getNavigationHistory", nil), &history); err != nil || len(history.Entries) == 0 {
+		b.t.Fatal("no history: ", err)
+	}
+	for _, entry := range history.Entries {
+		if strings.Contains(entry.URL, secret) {
+			b.t.Errorf("the history has the secret: %s", entry.URL)
+		}
+	}
+	if page := b.eval("location.href + document.referrer + document.documentElement.outerHTML"); strings.Contains(page, secret) {
+		b.t.Errorf("the page has the secret: %s", page)
+	}
+}
+
+// reload reloads the page and waits until the old document is gone.
+func (b *tab) reload() {
+	b.t.Helper()
+	b.eval("window.beforeReload = true; location.reload()")
+	b.is("undefined", "typeof beforeReload")
 }
 
 // usable checks the page as it is on a phone and on a large screen.
@@ -199,10 +225,37 @@ func TestDesk(t *testing.T) {
 	page.shows("December in the north")
 
 	given := document[struct{ ID, Link string }](n, "links", "create", "office/payroll", "--expires", "1d")
-	page.call("Page.navigate", map[string]any{"url": strings.Replace(given.Link, "http://"+n.host(), proxy.URL+"/flows", 1)})
+	_, token, _ := strings.Cut(given.Link, "#")
+	shared := strings.Replace(given.Link, "http://"+n.host(), proxy.URL+"/flows", 1)
+	page.call("Page.navigate", map[string]any{"url": shared})
 	page.shows("Not for the office.")
+	page.hides(token)
 	page.use("Start")
-	page.shows("Done")
+	page.shows("Done", "slip.txt")
+	page.hides(token)
+	result := page.eval("location.href")
+	page.reload()
+	page.shows("Done", "slip.txt")
+	page.is("paid", `fetch(document.querySelector("a[download]").href).then((r) => r.text())`)
+	page.eval("history.back()")
+	page.shows("Not for the office.", "What you have started")
+	page.use("Start")
+	page.shows("Done", "slip.txt")
+	page.hides(token)
+
+	// The URL of a result opens neither the result nor the form in another browser.
+	recipient := openTab(t, result, "--ignore-certificate-errors")
+	recipient.shows("This link does not work")
+	recipient.call("Page.navigate", map[string]any{"url": shared})
+	recipient.shows("Not for the office.")
+	recipient.is("false", `document.body.innerText.includes("What you have started")`)
+
+	// A bookmark of a result from a version that kept the token in the URL still works.
+	page.call("Page.navigate", map[string]any{"url": strings.Replace(result, "&link="+given.ID, "#"+token, 1)})
+	page.is(result, "location.href")
+	page.shows("Done", "slip.txt")
+	page.hides(token)
+
 	n.said("revoked", "tokens", "revoke", given.ID)
 	page.use("Back to the form")
 	page.shows("This link does not work")

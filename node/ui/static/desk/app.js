@@ -71,8 +71,8 @@ function Desk() {
   const { value: desk, error } = useAsked(asked("/api/desk"), ({ runs }) => (runs.every((run) => isOver(run.status)) ? 60_000 : 5000), place.value);
   if (locked.value && !byLink) return html`<${Login} desk done=${() => location.reload()} />`;
   if (locked.value) {
-    return html`<main><${Heading} text="This link does not work" /><p>It may have expired, or it was not copied as a whole. If you came from a mail, open it in the browser in which you began.
-      Otherwise, ask the person who gave it to you for a new one.</p></main>`;
+    return html`<main><${Heading} text="This link does not work" /><p>It may have expired, or it was not copied as a whole. An address from a mail, a bookmark or the address bar
+      works only in the browser in which you began. Open the original link again, or ask the person who gave it to you for a new one.</p></main>`;
   }
   return html`<header><span>${place.value.name && !byLink && html`<${To} to=${address("")}>All that you can do<//>`}</span>
       ${desk?.who && html`<span class="quiet">${desk.who} · <button class="link" onClick=${logOut}>Log out</button></span>`}</header>

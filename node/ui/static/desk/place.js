@@ -1,4 +1,5 @@
-// Where the desk is, and how it asks the node. The address is /do/NAME?run=ID, and a link that was given away has its token behind the #.
+// The desk's URLs and requests. A view is at /do/NAME?run=ID. A shared link arrives as
+// /do/NAME#TOKEN and becomes /do/NAME?link=ID, which works only with this browser's cookie.
 
 import { get, post } from "../api.js";
 import { html, signal, useEffect, useState } from "../view.js";
@@ -6,17 +7,26 @@ import { html, signal, useEffect, useState } from "../view.js";
 const here = () => ({ name: decodeURIComponent(location.pathname.split("/").pop()), query: new URLSearchParams(location.search) });
 
 export const place = signal(here());
-addEventListener("popstate", () => { place.value = here(); });
 
-const token = location.hash.startsWith("#cflx_") ? location.hash : "";
+const token = location.hash.startsWith("#cflx_") ? location.hash.slice(1) : "";
 let link = place.value.query.get("link");
+
+addEventListener("popstate", () => {
+  if (here().query.get("link") === link) place.value = here();
+  else location.reload(); // this history entry belongs to another link, or to a login
+});
 
 /** Whether the person has come by a link, and not by a login. */
 export const byLink = Boolean(token || link);
 
-/** Has the browser remember the link with which the page was opened. */
+/**
+ * Exchanges the token in the URL for a cookie, and removes it so that a forwarded URL does not give
+ * the link away. If the request fails, the URL stays, so that a reload can try again.
+ */
 export async function openLink() {
-  if (token) ({ link } = await post("/api/open_link", { token: token.slice(1) }));
+  if (!token) return;
+  ({ link } = await post("/api/open_link", { token }));
+  history.replaceState(null, "", address(place.value.name, Object.fromEntries(place.value.query)));
 }
 
 function withQuery(path, query) {
@@ -28,7 +38,7 @@ function withQuery(path, query) {
 export const asked = (path, query = {}) => withQuery(path, { ...query, link });
 
 /** The address of a view. */
-export const address = (name, query = {}) => withQuery(`./${encodeURIComponent(name)}`, { ...query, link: !token && link }) + token;
+export const address = (name, query = {}) => withQuery(`./${encodeURIComponent(name)}`, { ...query, link });
 
 export function go(to) {
   history.pushState(null, "", to);

@@ -1,0 +1,52 @@
+// Opening a desk link removes its token from the URL.
+import assert from "node:assert/strict";
+
+const TOKEN = "cflx_T1_secret";
+const listeners = {};
+let reloads = 0;
+let loads = 0;
+globalThis.document = { hidden: true };
+globalThis.addEventListener = (type, listener) => { listeners[type] = listener; };
+
+function setLocation(url) {
+  globalThis.location = Object.assign(new URL(url, globalThis.location), { reload: () => { reloads++; } });
+}
+globalThis.history = { replaceState: (_state, _title, url) => setLocation(url) };
+
+/** Loads the desk at a URL. The node answers open_link with the given status. */
+async function load(url, status = 200) {
+  setLocation(`https://node/flows/do/${url}`);
+  const sent = [];
+  globalThis.fetch = async (_path, { body }) => {
+    sent.push(JSON.parse(body).token);
+    return new Response('{"link":"T1"}', { status });
+  };
+  const desk = await import(`./desk/place.js?${loads++}`);
+  await desk.openLink().catch(() => {});
+  return { desk, sent, shown: location.href.replace("https://node/flows/do/", "") };
+}
+
+for (const [opened, want, tokens] of [
+  [`report#${TOKEN}`, "report?link=T1", [TOKEN]],
+  [`report?workspace=w&run=R1#${TOKEN}`, "report?workspace=w&run=R1&link=T1", [TOKEN]],
+  [`report?link=T0#${TOKEN}`, "report?link=T1", [TOKEN]],
+  ["report?link=T1", "report?link=T1", []], // a reload
+]) {
+  const { desk, sent, shown } = await load(opened);
+  assert.deepEqual([shown, sent, desk.byLink], [want, tokens, true], opened);
+  assert.equal(desk.address("report", { run: "R2" }), "./report?run=R2&link=T1", opened);
+  assert.equal(desk.asked("/api/desk/file", { key: "k" }), "/api/desk/file?key=k&link=T1", opened);
+}
+
+// Back stays in the page within one link, and reloads it for another link or a login.
+for (const [url, want] of [["?run=R1&link=T1", 0], ["?link=T0", 1], ["report", 2]]) {
+  setLocation(url);
+  listeners.popstate();
+  assert.equal(reloads, want, url);
+}
+
+// If the node is unavailable, the URL stays so that a reload can try again.
+assert.equal((await load(`report#${TOKEN}`, 503)).shown, `report#${TOKEN}`);
+
+process.stdout.write("passed");
+process.exit();
