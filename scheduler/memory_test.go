@@ -268,6 +268,38 @@ func TestExpectedMemoryBesideAGPU(t *testing.T) {
 	}
 }
 
+// An attempt that may exceed the free memory, because its caller waits for it, must still wait
+// until the previous attempt's process is gone.
+func TestOvercommitWaitsForThePreviousAttempt(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.machine("S1", 8, nil)
+	r.ok(&UpdateSession{Session: "S1", Targets: append(r.store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "inner", Type: state.TypeTask})})
+	r.soft.Sessions["S1"].Serves[state.Class{Workspace: r.workspace(), Module: "m", Target: "inner", Type: state.TypeTask}] = true
+	_, next := r.hungry(5 * gib)
+	inner := func(c *SubmitStep) { c.Target = "inner" }
+	below := call("S1", next(), 1)
+	inner(below)
+	below.Retries = &state.Retries{}
+	first := r.ok(below).ExecutionID // reserves no memory, as the target has no history yet
+	r.ends(next(inner), 4*gib)
+	r.ends(next(inner), 4*gib)
+
+	alive := true
+	r.soft.Holds = func(_, execution string) bool { return execution != first || alive }
+	r.ok(&ReportResult{Session: "S1", Execution: first, Result: state.Result{Type: state.ResultTimeout}})
+	r.drain()
+	second := strings.TrimSuffix(first, "1") + "2"
+	if r.execution(second).Session != "" {
+		t.Fatal("the second attempt started while the first was alive")
+	}
+	alive = false
+	r.step()
+	if got := r.where(second); got != "S1" {
+		t.Errorf("the second attempt did not start after the first was gone: %s", got)
+	}
+}
+
 // Callers do not pile up: the call for which one waits comes before the next caller, whether it fits beside it or not.
 func TestCallsComeBeforeMoreCallers(t *testing.T) {
 	t.Parallel()
