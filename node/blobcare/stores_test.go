@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -200,5 +202,25 @@ func TestAPlaceIsOpenedOnce(t *testing.T) {
 	cluster = "D"
 	if other, err := p.open(); other == first || err != nil {
 		t.Errorf("another mesh uses the part of the first, %v", err)
+	}
+}
+
+// A node that does not read from the store could not read a dropped blob, so it must refuse.
+func TestNodeWithoutTheStoreRefusesDrops(t *testing.T) {
+	local, err := blob.Open(t.TempDir(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for stores, want := range map[string]int{
+		"s3://bucket":            http.StatusOK,
+		"":                       http.StatusConflict,
+		"s3://other s3://bucket": http.StatusConflict,
+	} {
+		j := New(Config{Local: local, Buckets: NewBuckets(strings.Fields(stores), "", func() string { return "C" })})
+		w := httptest.NewRecorder()
+		j.ServeUnleased(w, httptest.NewRequest("GET", PathUnleased+"?store=s3://bucket", nil))
+		if w.Code != want {
+			t.Errorf("stores %q: got %d %s, want %d", stores, w.Code, w.Body, want)
+		}
 	}
 }

@@ -219,12 +219,13 @@ func TestSimLeaderOutlivesPassingErrors(t *testing.T) {
 				t.Fatal("the run is not triggered")
 			}
 		}
-		n.sim.fail("confirm", true)
+		// A new leader starts with a barrier, and must retry if that fails.
+		n.sim.fail("barrier", true)
 		n.coord.Stop()
 		n.coord.Start()
 		n.sim.events <- true
 		time.Sleep(2 * time.Second)
-		n.sim.fail("confirm", false)
+		n.sim.fail("barrier", false)
 		c.value(c.trigger("flow", "1ms"), 5*time.Second, `"1ms"`)
 	})
 }

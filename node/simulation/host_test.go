@@ -92,6 +92,9 @@ func (h *simHost) Propose(ctx context.Context, entry []byte) error {
 func (h *simHost) Barrier(ctx context.Context) error {
 	h.gate()
 	defer h.gate()
+	if h.fails("barrier") {
+		return consensus.ErrNoQuorum
+	}
 	return h.Host.Barrier(ctx)
 }
 
