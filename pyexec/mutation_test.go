@@ -1,15 +1,26 @@
 package pyexec
 
 import (
+	"os"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/planted"
 )
 
 // TestNoticesMutations shows that the tests can fail.
-func TestNoticesMutations(t *testing.T) {
-	planted.Suite{Packages: []string{"./pyexec", "./pyexec/supervisor"}, Bugs: mutations}.Noticed(t)
+func TestNoticesMutations(t *testing.T) { mutationSuite.Noticed(t) }
+
+// TestMutationsMatchSource fails when a change of the code has left a row behind.
+func TestMutationsMatchSource(t *testing.T) { mutationSuite.CheckSource(t) }
+
+func TestMutationsCompile(t *testing.T) {
+	if os.Getenv("COFLUX_SLOW") == "" {
+		t.Skip("takes seconds: set COFLUX_SLOW=1")
+	}
+	mutationSuite.CheckTypes(t)
 }
+
+var mutationSuite = planted.Suite{Packages: []string{"./pyexec", "./pyexec/supervisor"}, Bugs: mutations}
 
 // mutations are the planted bugs, by the tests that are named.
 var mutations = []planted.Bug{
@@ -24,7 +35,7 @@ var mutations = []planted.Bug{
 	{"the fence waits for the grace", "FenceEndsGraces", "pyexec/supervisor/server.go", "	s.grace.allOver()\n", ""},
 	{"the supervisor does not look at leases", "LeasesEndOneByOne", "pyexec/supervisor/leases.go", "leased := len(s.leases) > 0", "leased := false"},
 	{"there is no grace", "GraceIsGiven", "pyexec/ending.go", "{ e.proc.End() }", "{ e.proc.Kill() }"},
-	{"the grace has no end", "GraceEnds", "pyexec/supervisor/grace.go", "func() { s.kill(id) }", "func() {}"},
+	{"the grace has no end", "GraceEnds", "pyexec/supervisor/grace.go", "func() { s.kill(id) })\n\t\t\tunix.Kill(-pid", "func() {})\n\t\t\tunix.Kill(-pid"},
 	{"the group has no grace", "GraceIsGiven", "pyexec/supervisor/reap.go", "ours && !s.grace.lasts(id) &&", "ours &&"},
 	{"signals are ignored in executors", "SubProcessesCanBeTerminated", "pyexec/supervisor/main.go", "signal.Notify(make(chan os.Signal, 1), ", "signal.Ignore("},
 	{"started executors have no limits", "Limits", "pyexec/supervisor/start.go", "		limits.Apply(pid)\n", ""},
@@ -41,8 +52,8 @@ var mutations = []planted.Bug{
 	{"threads are forked", "UnfitModules", "pyexec/sdk/coflux/_ahead.py", "    if _thread._count() > 0:", "    if False:"},
 	{"descriptors of others stay open", "ForkedIsLikeSpawned", "pyexec/sdk/coflux/_fork.py", "        os.closerange(low, highest + 1)\n", ""},
 	{"old code stays imported", "ReloadOfForkServers", "pyexec/forkserver.go", "\t\t\tp.stopServer(fs, serverOff)\n\t\t\tdelete(", "\t\t\tdelete("},
-	{"groups are left behind", "NoGroups", "pyexec/confine/groups.go", "err := os.Remove(g.dir)\n\tif err != nil", "err := error(nil)\n\tif err != nil"},
-	{"memory is not bound together", "NoGroups", "pyexec/executor.go", "		e.boundMemory(x.limits.Memory)\n", ""},
+	{"groups are left behind", "NoGroups", "pyexec/confine/group.go", "\t\t\tos.Remove(dir)\n\t\t\treturn Group{}, err", "\t\t\treturn Group{}, err"},
+	{"memory is not bound together", "NoGroups", "pyexec/executor.go", "\t\te.confine(x)\n", ""},
 	{"deployed code serves before it is imported", "DeployedCodeIsImportedBeforeItServes", "pyexec/codebase.go", "&& slices.ContainsFunc(servers, isStarting)", "&& slices.ContainsFunc(servers, isStarting) && false"},
 	{"a late word ends the next execution of a process", "LateWordsOfReusedProcesses", "pyexec/reuse.go", "	mine := e.execution == x\n", "	mine := true\n"},
 	{"an execution inherits a lease", "LateWordsOfReusedProcesses", "pyexec/reuse.go", "if e.execution != x || e.used.leased", "if e.used.leased"},

@@ -4,6 +4,7 @@ package planted
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +16,20 @@ import (
 // "Test", or "" for those of the suite; the file, from the top of the repository; the text; and what stands there instead.
 type Bug [5]string
 
+// apply returns the content of the bug's file without and with the bug.
+func (b Bug) apply(root string) (original, mutated string, err error) {
+	path, text, replacement := b[2], b[3], b[4]
+	data, err := os.ReadFile(filepath.Join(root, path))
+	if err != nil {
+		return "", "", err
+	}
+	original = string(data)
+	if n := strings.Count(original, text); n != 1 {
+		return "", "", fmt.Errorf("%q occurs %d times in %s, want once", text, n, path)
+	}
+	return original, strings.Replace(original, text, replacement, 1), nil
+}
+
 // Suite is a table of bugs for the tests of some packages.
 type Suite struct {
 	Packages []string // such as "./scheduler"
@@ -23,8 +38,8 @@ type Suite struct {
 	Bugs     []Bug
 }
 
-// Noticed runs the tests once as they are, and once for each bug. It takes many minutes, so it needs COFLUX_SLOW=1. A bug whose text is gone is
-// skipped with a line that says so: the code has changed, and the row has to follow.
+// Noticed runs the tests once as they are, and once for each bug. It takes many minutes, so it
+// needs COFLUX_SLOW=1.
 func (s Suite) Noticed(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("takes many minutes: set COFLUX_SLOW=1")
@@ -32,20 +47,19 @@ func (s Suite) Noticed(t *testing.T) {
 	root := top(t)
 	sound := map[string]bool{}
 	for _, b := range s.Bugs {
-		name, by, path, text, bug := b[0], cmp.Or(b[1], s.By), b[2], b[3], b[4]
+		name, by, file := b[0], cmp.Or(b[1], s.By), filepath.Join(root, b[2])
 		t.Run(name, func(t *testing.T) {
-			file := filepath.Join(root, path)
-			original, err := os.ReadFile(file)
-			if n := strings.Count(string(original), text); err != nil || n != 1 {
-				t.Skipf("OUTDATED: %q occurs %d times in %s, want once", text, n, path)
+			original, mutated, err := b.apply(root)
+			if err != nil {
+				t.Fatal(stale(b, err))
 			}
 			if !sound[by] {
-				if out, err := s.run(t, root, by, file, string(original)); err != nil {
+				if out, err := s.run(t, root, by, file, original); err != nil {
 					t.Fatalf("the tests fail without the bug: %v\n%s", err, out)
 				}
 				sound[by] = true
 			}
-			out, err := s.run(t, root, by, file, strings.Replace(string(original), text, bug, 1))
+			out, err := s.run(t, root, by, file, mutated)
 			switch {
 			case err == nil:
 				t.Fatal("no test noticed the bug")
@@ -76,15 +90,16 @@ func (s Suite) run(t *testing.T, root, by, file, text string) (string, error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The tests of the tables are skipped: their failure would not show that the bug was noticed.
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-overlay", list, "-vet=off", "-count=1", "-failfast", "-timeout", "5m",
-		"-run", "^Test(" + by + ")", "-skip", "NoticesMutations"}, s.Packages...)...)
+		"-run", "^Test(" + by + ")", "-skip", "NoticesMutations|^TestMutations"}, s.Packages...)...)
 	cmd.Dir, cmd.Env = root, append(os.Environ(), append([]string{"COFLUX_SLOW="}, s.Env...)...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
 
 // top is the directory of the repository.
-func top(t *testing.T) string {
+func top(t testing.TB) string {
 	t.Helper()
 	dir, err := os.Getwd()
 	for ; err == nil; dir = filepath.Dir(dir) {

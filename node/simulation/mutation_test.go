@@ -1,14 +1,29 @@
 package simulation
 
 import (
+	"os"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/planted"
 )
 
 // TestSimNoticesMutations shows that the virtual meshes can fail.
-func TestSimNoticesMutations(t *testing.T) {
-	planted.Suite{Packages: []string{"./node/simulation", "./node/agent", "./node/leader", "./node/blobcare"}, Env: []string{"COFLUX_SIM_SEED=", "COFLUX_SIM_SEEDS=60"}, Bugs: mutations}.Noticed(t)
+func TestSimNoticesMutations(t *testing.T) { mutationSuite.Noticed(t) }
+
+// TestMutationsMatchSource fails when a change of the code has left a row behind.
+func TestMutationsMatchSource(t *testing.T) { mutationSuite.CheckSource(t) }
+
+func TestMutationsCompile(t *testing.T) {
+	if os.Getenv("COFLUX_SLOW") == "" {
+		t.Skip("takes seconds: set COFLUX_SLOW=1")
+	}
+	mutationSuite.CheckTypes(t)
+}
+
+var mutationSuite = planted.Suite{
+	Packages: []string{"./node/simulation", "./node/agent", "./node/leader", "./node/blobcare"},
+	Env:      []string{"COFLUX_SIM_SEED=", "COFLUX_SIM_SEEDS=60"},
+	Bugs:     mutations,
 }
 
 // mutations are the planted bugs, by the tests that are named.
@@ -38,7 +53,7 @@ var mutations = []planted.Bug{
 	{"answered waits wake later ones", "SimAnswered", "node/leader/agents.go", "	a.unwaitLocked(w, e)\n	if e.blocked && len(e.waits) == 0 {", "	if e.blocked {"},
 	{"free slots go unnoticed", "SimFiveHundred|SimBlockedRoots", "node/leader/leader.go", "	l.kicked = true\n", ""},
 	{"a refused proposal ends the lead", "SimLeaderOutlives", "node/leader/leader.go", "			if !l.resume() {\n				return\n			}", "			<-l.ctx.Done()\n			return"},
-	{"a first question without an answer ends the lead", "SimLeaderOutlives", "node/leader/coordinator.go", "			if !clock.Pause(ctx, againAfter) {\n				return\n			}", "			return"},
+	{"a first question without an answer ends the lead", "SimLeaderOutlives", "node/leader/coordinator.go", "if !clock.Pause(ctx, againAfter) {", "if true || !clock.Pause(ctx, againAfter) {"},
 	{"who waits for an attempt is not told of the last one", "SimRetry", "node/leader/agents_events.go", "		told := a.resolveLocked(&wire.Outcome{Execution: name, Result: result})\n", "		var told map[string]bool\n		if e.Result == result {\n			told = a.resolveLocked(&wire.Outcome{Execution: name, Result: result})\n		}\n"},
 	{"who waits for an input is not told", "SimInputs", "node/leader/agents_events.go", "a.resolveLocked(&wire.Outcome{Execution: e.Input.String(), Response: in.Response})", "_ = in"},
 	{"a wait for an input is not noted", "SimInputs", "node/leader/agents.go", "	a.l.kick()\n	a.l.note(session, q)", "	a.l.kick()"},
@@ -53,7 +68,7 @@ var mutations = []planted.Bug{
 	{"a store loses what logs may name", "TheArchiveHas", "node/blobcare/sync.go", "if err != nil || !whole {", "if _ = whole; err != nil {"},
 	{"another bucket's content is not checked", "StoresAreRead", "node/blobcare/sync.go", "blob.Checked(key, r)", "r"},
 	{"a bucket that is away has nothing", "StoresAreRead", "node/blobcare/buckets.go", "if len(failed) > 0 {", "if false {"},
-	{"nodes without the store do not count", "NothingIsDropped", "node/blobcare/peers.go", "store != \"\" && store != j.Buckets.first()", "store == j.Buckets.first() && false"},
+	{"nodes without the store do not count", "NodeWithoutTheStoreRefusesDrops", "node/blobcare/peers.go", "store != \"\" && store != j.Buckets.first()", "store == j.Buckets.first() && false"},
 	{"blobs of what has waited are not held", "AgentHolds", "node/agent/asks.go", "a.Clock()-q.at > holdAfter", "false"},
 	{"the guard is not told of longer leases", "SimCutOffForAMinute", "node/agent/lease.go", "a.Runner.Extend(e.id, fenceOf(lease)-fenceOf(a.lease.short))", "_ = lease"},
 	{"leaders are not fenced", "SimTheOnlyVoterIsJoined", "node/leader/leases.go", "return s != nil && s.Node == l.Self && l.Host.Alone()", "return s != nil && s.Node == l.Self"},

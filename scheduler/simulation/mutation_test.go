@@ -1,15 +1,30 @@
 package simulation
 
 import (
+	"os"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/planted"
 )
 
 // TestSimulatorNoticesMutations shows that the simulator can fail.
-func TestSimulatorNoticesMutations(t *testing.T) {
-	planted.Suite{Packages: []string{"./scheduler", "./scheduler/simulation"}, By: "(Simulator|" + directed + ")$",
-		Env: []string{"COFLUX_SIM_SEED=", "COFLUX_SIM_SEEDS=2000"}, Bugs: mutations}.Noticed(t)
+func TestSimulatorNoticesMutations(t *testing.T) { mutationSuite.Noticed(t) }
+
+// TestMutationsMatchSource fails when a change of the code has left a row behind.
+func TestMutationsMatchSource(t *testing.T) { mutationSuite.CheckSource(t) }
+
+func TestMutationsCompile(t *testing.T) {
+	if os.Getenv("COFLUX_SLOW") == "" {
+		t.Skip("takes seconds: set COFLUX_SLOW=1")
+	}
+	mutationSuite.CheckTypes(t)
+}
+
+var mutationSuite = planted.Suite{
+	Packages: []string{"./scheduler", "./scheduler/simulation"},
+	By:       "(Simulator|" + directed + ")$",
+	Env:      []string{"COFLUX_SIM_SEED=", "COFLUX_SIM_SEEDS=2000"},
+	Bugs:     mutations,
 }
 
 // directed are tests that notice what random histories come upon too seldom.
@@ -44,7 +59,8 @@ var mutations = []planted.Bug{
 	{"nobody kills", "", "scheduler/results.go", "state.ResultSuspended:\n\t\t\td.tell(EventAbort, e.Session, e.ID())", "state.ResultSuspended:"},
 	{"a timeout leaves the children alone", "", "scheduler/results.go", "result.Type == state.ResultTimeout || ", ""},
 	{"a timeout leaves what was called before a suspension alone", "", "scheduler/results.go", "d.cancelBelow(d.begunBy(e).ID()", "d.cancelBelow(e.ID()"},
-	{"two attempts of a step live", "", "scheduler/placement.go", "if !p.alone(e) {", "if false {"},
+	{"two attempts of a step live", "", "scheduler/placement.go", "if passed || !p.alone(e) {", "if passed {"},
+	{"two attempts of a step live when memory is short", "OvercommitWaitsForThePreviousAttempt", "scheduler/placement.go", " && p.alone(one.Execution) {", " {"},
 	{"lease: a successor does not wait for it", "", "scheduler/placement.go", "soft.Silence(e.Session) >= LeaseOf(session, e)", "true"},
 	{"lease: a long one counts as short", "", "scheduler/leases.go", "	if e.Lease > 0 {\n		return e.Lease\n	}\n", ""},
 	{"lease: what is tried again has a long one", "", "scheduler/leases.go", "	if d.restarts(e) {\n		return 0\n	}\n", ""},
@@ -98,7 +114,7 @@ var mutations = []planted.Bug{
 	{"durable: a recurrence is given what the one before called", "", "scheduler/durable.go", "strconv.Itoa(parent.Lap)", "strconv.Itoa(0*parent.Lap)"},
 	{"durable: what has given up lives on", "", "scheduler/results.go", "given == state.ResultAbandoned && ", "false && "},
 	{"durable: a suspension forgets the losses", "", "scheduler/suspend.go", "next.Losses = e.Losses", "next.Losses = 0"},
-	{"memo is ignored", "", "scheduler/steps.go", "found != nil {", "found != nil && false {"},
+	{"memo is ignored", "", "scheduler/steps.go", "found = d.memoised(parent, key, own, arguments)", "found = nil"},
 	{"a memo hit is forgotten", "", "scheduler/steps.go", "h != nil {", "h != nil && false {"},
 	{"a run's memo is not inherited", "", "scheduler/memo.go", "r.Memo == nil && run.Memo", "r.Memo == nil && false"},
 	{"memo off does not win", "", "scheduler/memo.go", "r.Memo == nil || r.Memo.Off:", "r.Memo == nil:"},
@@ -158,7 +174,7 @@ var mutations = []planted.Bug{
 	{"spawn: the sweep ends at the run", "", "scheduler/sweeps.go", "root := d.spawned(e)", "root := (*state.Execution)(nil)"},
 	{"spawn: cancelling a call leaves its run alone", "", "scheduler/cancel.go", "d.cancelRun(root, reason)", "_ = root"},
 	{"spawn: what is being cancelled becomes a run", "", "scheduler/spawn.go", " && !d.underCancel(e)", ""},
-	{"spawn: the run needs no tags", "", "scheduler/spawn.go", "effective(d.Run(e.Run), call)", "nil"},
+	{"spawn: the run needs no tags", "", "scheduler/spawn.go", "effective(caller, call)", "nil"},
 	{"spawn: roots that somebody waits for come last", "", "scheduler/spawn.go", "state.TierChild", "state.TierRoot"},
 	{"spawn: nothing is tried again", "", "scheduler/spawn.go", "Retries: call.Retries, ", ""},
 	{"spawn: a re-run leaves the run alive", "", "scheduler/rerun.go", " || d.spawned(e) != nil && Outcome(&d.View, e.ID()) == nil", ""},
@@ -230,14 +246,14 @@ var mutations = []planted.Bug{
 	{"asset: what was made again is not used", "", "scheduler/assets.go", "\td.touch(a)\n\td.Put(&state.Persisted", "\td.Put(&state.Persisted"},
 	{"asset: a reference says nothing", "", "scheduler/assets.go", "value.References[i] = ref", "value.References[i].Kind = ref.Kind"},
 	{"asset: a dependency does not keep it", "", "scheduler/assets.go", "On: ref.ID, BlobKey: ref.BlobKey}", "On: ref.ID}"},
-	{"asset: who made it does not keep it", "", "scheduler/assets.go", "Asset: id, BlobKey: a.BlobKey}", "Asset: id}"},
-	{"asset: the dead make some", "", "scheduler/assets.go", "e, err := d.live(r.Session, r.Execution)\n\tif err != nil {\n\t\treturn Answer{}, err\n\t}\n\tid, ok", "e, err := d.live(r.Session, r.Execution)\n\tif e == nil {\n\t\treturn Answer{}, err\n\t}\n\tid, ok"},
+	{"asset: who made it does not keep it", "", "scheduler/assets.go", "Asset: a.ID, BlobKey: a.BlobKey}", "Asset: a.ID}"},
+	{"asset: the dead make some", "", "scheduler/assets.go", "if err != nil {\n\t\treturn Answer{}, err\n\t}\n\ta, err := d.putAsset", "if e == nil {\n\t\treturn Answer{}, err\n\t}\n\ta, err := d.putAsset"},
 	{"asset: ids do not depend on the list", "", "scheduler/assets.go", "n.DivMod(n, base, digit)", "n.DivMod(base, base, digit)"},
 	{"asset: a cache key depends on what is filled in", "", "scheduler/keys.go", "r = state.Reference{Kind: r.Kind, ID: r.ID}", "r.Kind = state.KindAsset"},
 	{"asset: the request's own value is changed", "", "scheduler/assets.go", "value.References, own = slices.Clone(value.References), true", "own = true"},
 	{"cache: a call is linked to a later attempt of its caller", "", "scheduler/waits.go", "open = append(open, by, lastAttempt(v, by), v.LatestAttempt(by.ID().StepID()))", "open = append(open, by)"},
-	{"resource: what runs uses nothing", "", "scheduler/resources.go", "\t\ts.take(h.Session, grant{h.Uses, h.GPUs})\n", "\t\t_ = h\n"},
-	{"resource: one batch gives it away twice", "", "scheduler/placement.go", "\tp.stock.take(m.to.session.ID, m.grant)\n", ""},
+	{"resource: what runs uses nothing", "", "scheduler/resources.go", "\t\ts.take(h)\n", "\t\t_ = h\n"},
+	{"resource: one batch gives it away twice", "", "scheduler/placement.go", "\t\tp.stock.take(m.hold)\n", ""},
 	{"resource: parts of a GPU are more than it", "", "scheduler/resources.go", "used[gpu]+n <= state.One && ", ""},
 	{"resource: a whole GPU is shared", "", "scheduler/resources.go", "if used[gpu] == 0 {", "if used[gpu] < state.One {"},
 	{"gate: names do not take turns", "", "scheduler/placement.go", "if m.served != nil {", "if false {"},
