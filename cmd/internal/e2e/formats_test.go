@@ -6,25 +6,50 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 )
 
-// TestFormats opens the data that a node of each format has written (testdata/formats/make.py), and looks whether it behaves as it did there: what is
-// finished is whole, what waits goes on, what is due starts, and the options of unchanged code hold.
+// TestFormats opens the data that each commit in .ci/baseline has written (testdata/formats/make.py)
+// and checks that it behaves as it did there: finished runs are complete, runs in flight resume, due
+// runs start, and the options of unchanged code still apply.
 func TestFormats(t *testing.T) {
 	t.Parallel()
-	for _, format := range []string{"1", "2"} {
-		t.Run(format, func(t *testing.T) {
+	for i := range baseline(t) {
+		t.Run(strconv.Itoa(i+1), func(t *testing.T) {
 			t.Parallel()
-			f := openFormat(t, format)
-			f.finished()
-			f.waiting()
-			f.options()
-			if format != "1" {
-				f.later()
-			}
+			openFormat(t, i+1, formatArchive(i+1)).checkAll()
 		})
+	}
+}
+
+// TestFormatsWithFreshData repeats TestFormats with data that the last baseline commit writes now.
+// Webhook deliveries and desk runs expire, so the committed data cannot show forever that they
+// survive an upgrade.
+func TestFormatsWithFreshData(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	commits, archive := baseline(t), filepath.Join(t.TempDir(), "data.tar.gz")
+	writeData(t, buildCommit(t, commits[len(commits)-1]), len(commits), archive)
+	openFormat(t, len(commits), archive).checkAll()
+}
+
+// checkAll checks everything that the data of the format has.
+func (f *format) checkAll() {
+	f.t.Helper()
+	f.finished()
+	f.waiting()
+	f.options()
+	if f.number >= 2 {
+		f.later()
+	}
+	if f.number >= 3 {
+		f.replay()
+		f.triggers()
+		f.calendars()
+		f.webhooks()
+		f.desk()
 	}
 }
 
@@ -32,10 +57,10 @@ func TestFormats(t *testing.T) {
 func TestFormatsOfThreeNodes(t *testing.T) {
 	slow(t)
 	t.Parallel()
-	for _, format := range []string{"1", "2"} {
-		t.Run(format, func(t *testing.T) {
+	for i := range baseline(t) {
+		t.Run(strconv.Itoa(i+1), func(t *testing.T) {
 			t.Parallel()
-			f := openFormat(t, format)
+			f := openFormat(t, i+1, formatArchive(i+1))
 			more := append([]string{"--secret-file", filepath.Join(f.asked.dir, "mesh-secret")}, f.flags...)
 			f.add(more...)
 			f.add(append([]string{"--workspace", "quiet"}, more...)...)
@@ -49,6 +74,10 @@ func TestFormatsOfThreeNodes(t *testing.T) {
 			f.asked = f.nodes[1]
 			f.finished()
 			f.waiting()
+			if f.number >= 3 {
+				f.replay()
+				f.webhooks()
+			}
 		})
 	}
 }
@@ -56,21 +85,22 @@ func TestFormatsOfThreeNodes(t *testing.T) {
 // format is a mesh that goes on with old data.
 type format struct {
 	*mesh
-	asked *node
-	notes string
-	runs  map[string]string // by what they are for
-	flags []string
+	number int
+	asked  *node
+	notes  string
+	runs   map[string]string // from written.json: the ids of runs by purpose, and a few secrets
+	flags  []string
 }
 
-func openFormat(t *testing.T, name string) *format {
+func openFormat(t *testing.T, number int, archive string) *format {
 	t.Helper()
-	f := &format{mesh: newMesh(t)}
+	f := &format{mesh: newMesh(t), number: number}
 	here, err := filepath.Abs(filepath.Join("testdata", "formats"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("tar", "-xzf", filepath.Join(here, name+".tar.gz"), "-C", f.dir).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	if out, err := exec.Command("tar", "-xzf", archive, "-C", f.dir).CombinedOutput(); err != nil {
+		t.Fatalf("unpack the data of format %d (CONTRIBUTING.md explains how to write it): %v: %s", number, err, out)
 	}
 	text, err := os.ReadFile(filepath.Join(f.dir, "written.json"))
 	if err == nil {
@@ -85,17 +115,20 @@ func openFormat(t *testing.T, name string) *format {
 	f.notes = filepath.Join(f.dir, "notes")
 	f.env = []string{"PROMISE=" + f.notes}
 	f.flags = []string{"--path", filepath.Join(here, "code"), "--provides", "printer:yes", "--repo", "promise"}
-	if name != "1" {
+	if number >= 2 {
 		f.flags = append(f.flags, "--repo", "later")
 	}
-	f.checked(name)
+	if number >= 3 {
+		f.flags = append(f.flags, "--repo", "replay", "--repo", "sources", "--concurrency", "16")
+	}
+	f.checked()
 	f.asked = f.add(f.flags...)
 	f.until("manifests inspect", "promise")
 	return f
 }
 
 // checked asks what the upgrade will need. Nodes on several machines had no secret in the first format.
-func (f *format) checked(name string) {
+func (f *format) checked() {
 	f.t.Helper()
 	for _, tt := range []struct {
 		args   []string
@@ -107,7 +140,7 @@ func (f *format) checked(name string) {
 		{[]string{"--data-dir", "second", "--bind", "0.0.0.0", "--insecure"}, "(?s)stop all nodes.*To do first: the 2 nodes of this mesh need a common secret.*coflux-node init", 1, "one machine after the other"},
 	} {
 		want, status := tt.others, 0
-		if name == "1" {
+		if f.number == 1 {
 			want, status = tt.first, tt.status
 		}
 		o := exe(f.t, f.dir, nil, patience, "coflux-node", append([]string{"check-upgrade"}, tt.args...)...)
@@ -174,13 +207,15 @@ func (f *format) waiting() {
 	f.until("runs result "+f.runs["tagged"], "printed")
 	f.coflux("inputs", "respond", f.runs["asks"]+"/i1", `"yes"`)
 	f.until("runs result "+f.runs["asks"], `(?s)8,\s+"yes"`)
-	f.says("No pending inputs", "inputs", "list")
+	if said := f.coflux("inputs", "list"); strings.Contains(said, f.runs["asks"]) {
+		f.t.Errorf("the prompt was asked again: %s", said)
+	}
 	if err := os.WriteFile(filepath.Join(f.notes, "open"), nil, 0o600); err != nil {
 		f.t.Fatal(err)
 	}
 	f.until("runs result "+f.runs["waits"], "done at last")
-	f.says(f.runs["distant"]+` +promise/distant .* queued`, "runs", "list")
-	f.says(f.runs["cancelled"]+` +promise/tagged .* cancelled`, "runs", "list")
+	f.says(f.runs["distant"]+` +promise/distant .* queued`, "runs", "list", "--workflow", "distant")
+	f.says(f.runs["cancelled"]+` +promise/tagged .* cancelled`, "runs", "list", "--workflow", "tagged")
 	if n := f.noted("add"); n != 3 {
 		f.t.Errorf("the steps before a question have run %d times together, want 3", n)
 	}
@@ -192,7 +227,7 @@ func (f *format) options() {
 	f.says("at the second try", "submit", "--result", "promise/second")
 	f.says("timeout|timed out", "submit", "--result", "promise/hurried")
 	f.coflux("submit", "--no-wait", "promise/distant")
-	f.says(`(promise/distant .* queued.*){2}`, "runs", "list")
+	f.says(`(promise/distant .* queued.*){2}`, "runs", "list", "--workflow", "distant")
 	f.says(`"square": 16`, "submit", "--result", "promise/finished", "4")
 	if n := f.noted("remembered"); n != 1 {
 		f.t.Errorf("a cached task has run %d times", n)

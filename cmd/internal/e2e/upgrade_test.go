@@ -4,22 +4,31 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestUpgradeAndBack upgrades a mesh node by node under load, from the last commit in .ci/baseline to the present source, back, and
-// forward to a version with a new format. The format waits for the last node. Then there is no way back, and a node that tries it
-// says so and damages nothing. No submission fails, no body is lost or runs twice.
+// TestUpgradeAndBack upgrades a mesh node by node under load, from each commit in .ci/baseline to
+// this build, back, and forward to a version with a new format. The format is refused until the last
+// node is upgraded. After its first use, an older node refuses to start and damages nothing. No
+// submission fails, and no run is lost or executed twice.
 func TestUpgradeAndBack(t *testing.T) {
 	slow(t)
 	t.Parallel()
-	old, next := baseline(t), nextVersion(t)
+	next := nextVersion(t)
+	// Nodes of format 1 cannot work beside newer ones, because their traffic is not encrypted.
+	for i, commit := range baseline(t)[1:] {
+		t.Run(commit, func(t *testing.T) {
+			upgradeAndBack(t, buildNode(t, checkout(t, commit), commit), i+2, next)
+		})
+	}
+}
+
+// upgradeAndBack starts from the node program old, which writes the given data format.
+func upgradeAndBack(t *testing.T, old string, format int, next string) {
 	m := newMesh(t)
 	m.program = old
 	for range 3 {
@@ -41,9 +50,19 @@ func TestUpgradeAndBack(t *testing.T) {
 	roll(next, m.nodes[:2]...)
 
 	last := m.nodes[2]
-	var refused *client.Error
-	if err := m.nodes[0].client.PauseWorkspace(t.Context(), m.workspace); !errors.As(err, &refused) || refused.Code != "upgrade_needed" || !strings.Contains(refused.Message, last.name) {
-		t.Errorf("%s does not know the new format, and its first use gave: %v", last.name, err)
+	refused := func(feature string, err error) {
+		t.Helper()
+		var refusal *client.Error
+		if !errors.As(err, &refusal) || refusal.Code != "upgrade_needed" || !strings.Contains(refusal.Message, last.name) {
+			t.Errorf("%s does not support %s, and its first use returned: %v", last.name, feature, err)
+		}
+	}
+	refused("the new format", m.nodes[0].client.PauseWorkspace(t.Context(), m.workspace))
+	// Calendars belong to schema 2, which came with format 3.
+	if err := m.nodes[0].client.SetCalendar(t.Context(), "shop", map[string]any{"weekend": []string{"sun"}}); format == 2 {
+		refused("calendars", err)
+	} else if err != nil {
+		t.Errorf("all nodes support calendars, and their first use returned: %v", err)
 	}
 	if out := exe(t, m.dir, nil, patience, "coflux", "--host", m.nodes[0].host(), "nodes"); !strings.Contains(out.stdout, "different versions") {
 		t.Errorf("the list of nodes does not mention the different versions: %s", out)
@@ -73,40 +92,6 @@ func TestUpgradeAndBack(t *testing.T) {
 	m.verify(true)
 }
 
-// repository is the root of the source.
-func repository(t *testing.T) string {
-	t.Helper()
-	root, err := filepath.Abs(filepath.Join("..", "..", ".."))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return root
-}
-
-// baseline builds the node of the last commit in .ci/baseline, the newest format: older ones cannot work beside the present source.
-func baseline(t *testing.T) (program string) {
-	t.Helper()
-	root, dir := repository(t), t.TempDir()
-	text, err := os.ReadFile(filepath.Join(root, ".ci", "baseline"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	commits := strings.Fields(string(text))
-	commit := commits[len(commits)-1]
-	archive := filepath.Join(dir, "source.tar")
-	if out, err := exec.Command("git", "-C", root, "archive", "-o", archive, commit).CombinedOutput(); err != nil {
-		t.Fatalf("the commit %q in .ci/baseline is not in this clone: fetch the whole history, or name another commit there. Git says: %s", commit, out)
-	}
-	source := filepath.Join(dir, "source")
-	if err := os.Mkdir(source, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.Command("tar", "-xf", archive, "-C", source).CombinedOutput(); err != nil {
-		t.Fatalf("unpack the source of %s: %v\n%s", commit, err, out)
-	}
-	return buildNode(t, source, filepath.Join(dir, "old-node"), commit)
-}
-
 // nextVersion builds the present source with one more row in the table of formats, as if pausing a workspace were new.
 func nextVersion(t *testing.T) (program string) {
 	t.Helper()
@@ -127,19 +112,13 @@ func nextVersion(t *testing.T) (program string) {
 	if err = errors.Join(err, os.WriteFile(other, []byte(changed), 0o600), os.WriteFile(overlay, replace, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	return buildNode(t, root, filepath.Join(dir, "next-node"), "next", "-overlay", overlay)
+	return buildNode(t, root, "next", "-overlay", overlay)
 }
 
-func buildNode(t *testing.T, source, program, commit string, more ...string) string {
+// buildNode builds the node from the source of a commit, or from the working tree with an overlay.
+func buildNode(t *testing.T, source, commit string, flags ...string) (program string) {
 	t.Helper()
-	began := time.Now()
-	const internal = "-X github.com/coflux-mesh/coflux/cmd/internal/" // older programs keep their commit in package daemon
-	stamp := internal + "version.commit=" + commit + " " + internal + "daemon.commit=" + commit
-	cmd := exec.Command("go", append([]string{"build", "-buildvcs=false", "-ldflags", stamp, "-o", program}, append(more, "./cmd/coflux-node")...)...)
-	cmd.Dir = source
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("build the node of %s: %v\n%s", commit, err, out)
-	}
-	t.Logf("built the node of %s in %s", commit, time.Since(began).Round(time.Millisecond))
+	program = filepath.Join(t.TempDir(), "coflux-node")
+	goBuild(t, source, commit, append(flags, "-o", program, "./cmd/coflux-node")...)
 	return program
 }

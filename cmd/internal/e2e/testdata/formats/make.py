@@ -1,6 +1,8 @@
-"""Writes the stored data of one format: python make.py COMMIT ARCHIVE.tar.gz. It needs git, Go and Linux.
+"""Writes the stored data of one format: make.py PROGRAMS FORMAT ARCHIVE PORT PORT PORT.
 
-The node of the commit runs the workflows in code/, and is stopped while some of them wait.
+A node from the directory PROGRAMS runs the workflows in code/, and is stopped while some of them
+are in flight. Each PORT is the first of three free ones. CONTRIBUTING.md has the command that
+builds the programs of a commit and runs this script.
 """
 
 from __future__ import annotations
@@ -14,6 +16,7 @@ import sys
 import tarfile
 import tempfile
 import time
+import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -25,7 +28,8 @@ class Node:
     """A node of the commit, with the client of the same commit."""
 
     def __init__(self, programs: Path, home: Path, name: str, ports: int, *flags: str) -> None:
-        self.client = [str(programs / "coflux"), "--host", f"127.0.0.1:{ports}"]
+        self.host = f"127.0.0.1:{ports}"
+        self.client = [str(programs / "coflux"), "--host", self.host]
         (home / "notes").mkdir(parents=True, exist_ok=True)
         command: list[str | Path] = [
             programs / "coflux-node", "--path", home / "code", "--data-dir", home / name, "--name", name, "--drain-timeout", "1s",
@@ -33,8 +37,9 @@ class Node:
         ]  # fmt: skip
         log = (home / f"{name}.log").open("ab")
         os.environ["PROMISE"] = str(home / "notes")  # for the code, also where the client imports it
-        self.process = subprocess.Popen(command, stderr=log, stdout=log)
-        wait(lambda: "promise" in self.run("manifests", "inspect").stdout)
+        self.process = subprocess.Popen(command, cwd=home, stderr=log, stdout=log)
+        modules = [flags[i + 1] for i, flag in enumerate(flags) if flag == "--repo"]
+        wait(lambda: all(module in self.run("manifests", "inspect").stdout for module in modules))
 
     def run(self, *words: str, text: str = "") -> subprocess.CompletedProcess[str]:
         return subprocess.run([*self.client, *words], input=text, capture_output=True, text=True)
@@ -45,13 +50,21 @@ class Node:
             raise SystemExit(f"{' '.join(words)}: {done.stderr}")
         return done.stdout
 
+    def document(self, *words: str) -> Any:
+        return json.loads(self.do("-o", "json", *words))
+
+    def request(self, method: str, path: str, body: bytes, headers: dict[str, str]) -> Any:
+        request = urllib.request.Request(f"http://{self.host}{path}", body, {"Content-Type": "application/json", **headers}, method=method)
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
+            return json.load(response)
+
     def submit(self, target: str, *words: str) -> str:
         """Starts a workflow, and returns the run."""
-        run: str = json.loads(self.do("-o", "json", "submit", target, *words, "--no-wait"))["runId"]
+        run: str = self.document("submit", target, *words, "--no-wait")["runId"]
         return run
 
     def status(self, run: str) -> str:
-        runs: list[dict[str, Any]] = json.loads(self.do("-o", "json", "runs", "list"))["runs"]
+        runs: list[dict[str, Any]] = self.document("runs", "list", "--limit", "200")["runs"]
         return next((str(one["status"]) for one in runs if one["runId"] == run), "")
 
     def stop(self) -> None:
@@ -63,31 +76,34 @@ def wait(done: Callable[[], bool]) -> None:
     end = time.monotonic() + 60
     while not done():
         if time.monotonic() > end:
-            raise SystemExit("it takes too long: look at what the node does")
+            raise SystemExit(f"timed out waiting for the condition at line {done.__code__.co_firstlineno}")
         time.sleep(0.05)
 
 
-def write(programs: Path, home: Path) -> None:
-    """Runs the workflows, and leaves the data of the node in home/one and what the tests have to know in home/written.json.
+def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
+    """Runs the workflows. The node's data is left in home/one, and the ids and secrets that the tests need in home/written.json.
 
     home/second is from a mesh of two nodes.
     """
-    text = subprocess.run([programs / "coflux-node", "--help"], capture_output=True, text=True).stdout
-    archive, second = ("--archive-after", True) if "--archive-after" in text else ("--pack-after", False)
-    modules = ["--repo", "promise", *(["--repo", "later"] if second else [])]
-    node = Node(programs, home, "one", 17741, *modules, archive, "1s")
+    archive = "--archive-after" if number >= 2 else "--pack-after"
+    modules = ["--repo", "promise", *(["--repo", "later"] if number >= 2 else [])]
+    more = ["--repo", "replay", "--repo", "sources", "--concurrency", "16"] if number >= 3 else []
+    if number >= 3:
+        (home / "notes" / "drop").mkdir(parents=True)
+        (home / "notes" / "orders").write_text("")
+    node = Node(programs, home, "one", ports[0], *modules, *more, archive, "1s")
     try:
-        fill(node, home, archive, second)
+        fill(node, home, archive, number)
     finally:
         node.stop()
-    two = [Node(programs, home, "first", 17751, *modules)]
-    two.append(Node(programs, home, "second", 17761, *modules, "--join", "127.0.0.1:17752"))
-    wait(lambda: len(json.loads(two[1].do("-o", "json", "nodes"))["nodes"]) == 2)
+    two = [Node(programs, home, "first", ports[1], *modules)]
+    two.append(Node(programs, home, "second", ports[2], *modules, "--join", f"127.0.0.1:{ports[1] + 1}"))
+    wait(lambda: len(two[1].document("nodes")["nodes"]) == 2)
     for node in two:
         node.stop()
 
 
-def fill(node: Node, home: Path, archive: str, second: bool) -> None:
+def fill(node: Node, home: Path, archive: str, number: int) -> None:
     runs: dict[str, str] = {}
 
     def keep(name: str, target: str, *words: str, over: bool = True) -> None:
@@ -102,14 +118,18 @@ def fill(node: Node, home: Path, archive: str, second: bool) -> None:
         keep(f"{name} finished", "promise/finished", "4")
         keep(f"{name} failed", "promise/failed")
         keep(f"{name} file", "promise/file")
-        if second:
+        if number >= 2:
             keep(f"{name} numbers", "later/numbers", over=False)
             node.do("runs", "result", runs[f"{name} numbers"])  # it ends when its items have been read
         if name == "archived":
-            wait(lambda: json.loads(node.do("-o", "json", "history"))["workspaces"].popitem()[1]["runs"] >= len(runs))
+            wait(lambda: node.document("history")["workspaces"].popitem()[1]["runs"] >= len(runs))
             node.do("history", "set", archive, "24h")
-    if second:
+    if number >= 2:
         later(node, home, keep)
+    if number >= 3:
+        triggers(node, home / "notes")
+        calendars(node)
+        runs |= webhooks(node) | desk(node) | replay(node, home / "notes")
     node.do("workspaces", "create", "quiet")
     node.do("-w", "quiet", "manifests", "register", "--path", str(home / "code"), "promise")
     runs["quiet"] = node.submit("promise/second", "-w", "quiet")
@@ -138,16 +158,77 @@ def later(node: Node, home: Path, keep: Callable[..., None]) -> None:
     keep("pages", "later/pages", over=False)
 
 
-def main(commit: str, archive: str) -> None:
+def replay(node: Node, notes: Path) -> dict[str, str]:
+    """Fills the cache, and leaves durable, suspended, failed and repaired runs in flight."""
+    node.do("submit", "replay/cached", "before", "1")
+    node.do("submit", "replay/cached_workflow", '{"b": 1, "a": 2}')
+    runs = {name: node.submit(f"replay/{name}", "--label", "team=core") for name in ("calls", "batches", "interrupted", "suspended")}
+    for name in ("unrepaired", "argument", "value", "alone"):
+        run = runs[f"broken {name}"] = node.submit("replay/broken", name)
+        node.run("runs", "inspect", "--wait", run)
+    node.do("runs", "repair", runs["broken argument"], "--arg", "3=2", "--note", "two parts", "--no-wait")
+    node.do("runs", "repair", runs["broken value"], "--value", "21", "--note", "by phone", "--no-wait")
+    node.do("runs", "repair", runs["broken alone"], "--value", "12", "--alone", "--no-wait")
+    wait(lambda: runs["calls"] + "/i1" in node.do("inputs", "list"))
+    node.do("inputs", "respond", runs["calls"] + "/i1", "5")
+    prompts = [runs["calls"] + "/i2", *(runs[name] + "/i1" for name in ("suspended", "broken argument", "broken value"))]
+    wait(lambda: all(prompt in node.do("inputs", "list") for prompt in prompts))
+    wait(lambda: all((notes / f"blocked {name}").exists() for name in ("batch", "pages", "charge")))
+    wait(lambda: all(f"scale {n}\n" in (notes / "effects").read_text() for n in range(6)))
+    return runs | {"python": sys.implementation.cache_tag}
+
+
+def triggers(node: Node, notes: Path) -> None:
+    """Lets each trigger process two things. One trigger is paused after the first."""
+    for name, completed in (("a", 5), ("b", 9)):
+        file = notes / f"{name}.csv"
+        file.write_text(name * 3)
+        os.utime(file, (1_700_000_000, 1_700_000_000))  # whole seconds survive any tar
+        file.rename(notes / "drop" / file.name)
+        with (notes / "orders").open("a") as orders:
+            orders.write(name + "\n")
+        for trigger in ("load", "confirm", "pack", *(["bill"] if name == "a" else [])):
+            node.do("triggers", "look", trigger)
+        wait(lambda: completed == sum(run["module"] == "sources" for run in node.document("runs", "list", "--status", "completed")["runs"]))
+        node.do("triggers", "pause", "bill")
+
+
+def calendars(node: Node) -> None:
+    """The calendar of the schedules has no country, because public holidays end after some years."""
+    node.do("calendars", "set", "shop", "--weekend", "fri,sat", "--free", "12-24..12-26=Closed", "--working", "2090-01-06")
+    node.do("calendars", "set", "bank", "--country", "DE-HE")
+    node.do("schedules", "create", "moved", "sources/daily", "--cron", "0 9 25 12 *", "--calendar", "shop", "--free-day", "before")
+
+
+def webhooks(node: Node) -> dict[str, str]:
+    written: dict[str, str] = {}
+    for name in ("pushes", "closed"):
+        hook = node.document("webhooks", "add", name, "sources/push", "--body", "payload", "--header", "event=X-GitHub-Event", "--wait", "1m")
+        written |= {f"{name} path": hook["path"], f"{name} secret": hook["secret"]}
+    node.do("webhooks", "pause", "closed")
+    written["delivered at"] = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+    headers = {"Authorization": "Bearer " + written["pushes secret"], "X-GitHub-Event": "push", "X-GitHub-Delivery": "first"}
+    written["delivered"] = node.request("POST", written["pushes path"], b'{"ref": "main"}', headers)["runId"]
+    return written
+
+
+def desk(node: Node) -> dict[str, str]:
+    token = node.document("tokens", "create", "--name", "Ann", "--role", "desk:office")["token"]
+    headers = {"Authorization": "Bearer " + token}
+    workspace = node.request("GET", "/api/desk", b"", headers)["workflows"][0]["workspaceId"]
+    file = node.request("PUT", f"/api/upload_file?workspaceId={workspace}&name=sales.csv", b"north", headers)
+    start = {"workspaceId": workspace, "module": "sources", "target": "summary", "values": {"sales": file, "month": "2026-12-01"}}
+    run = node.request("POST", "/api/desk/start", json.dumps(start).encode(), headers)["runId"]
+    node.do("runs", "inspect", "--wait", run)
+    return {"desk token": token, "desk": run}
+
+
+def main(programs: str, number: str, archive: str, *ports: str) -> None:
     with tempfile.TemporaryDirectory() as place:
-        source, home = Path(place, "source"), Path(place, "home")
-        (source / "bin").mkdir(parents=True)
-        packed = subprocess.run(["git", "archive", commit], cwd=HERE.parents[4], check=True, capture_output=True).stdout
-        subprocess.run(["tar", "-x", "-C", source], input=packed, check=True)
-        subprocess.run(["go", "build", "-buildvcs=false", "-o", source / "bin", "./cmd/coflux", "./cmd/coflux-node"], cwd=source, check=True)
+        home = Path(place)
         os.environ["COFLUX_MESH_SECRET"] = os.urandom(32).hex()  # not that of this user's other nodes
         shutil.copytree(HERE / "code", home / "code")
-        write(source / "bin", home)
+        write(Path(programs), int(number), home, [int(port) for port in ports])
         with tarfile.open(archive, "w:gz") as out:
             for part in ("one", "notes", "written.json", "second/lineage", "second/mesh-secret", "second/raft"):
                 if (home / part).exists():
@@ -155,6 +236,6 @@ def main(commit: str, archive: str) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
+    if len(sys.argv) != 7:
         raise SystemExit(__doc__)
     main(*sys.argv[1:])

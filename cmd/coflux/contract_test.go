@@ -1,0 +1,30 @@
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/contract"
+)
+
+// Every command and flag of the baseline commits still exists, with the same default. A renamed
+// flag keeps its old name through flaghint.Former.
+func TestContractCommands(t *testing.T) {
+	t.Parallel()
+	err := contract.Check(os.DirFS("../.."), "commands", func(name string) (contract.Facts, bool) {
+		own := newFlagSet("")
+		if words := strings.Fields(name)[1:]; len(words) > 0 {
+			var rest []string
+			cmd := findCommand(words, &rest)
+			if cmd == nil || len(rest) > 0 {
+				return nil, false
+			}
+			cmd.make().AddFlags(own)
+		}
+		return contract.Flags((&globalOptions{}).flags(), own), true
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}

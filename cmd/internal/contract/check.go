@@ -1,0 +1,140 @@
+package contract
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+)
+
+// Parts names the recordings that each baseline commit has.
+var Parts = []string{"commands", "node", "routes", "python", "scenario"}
+
+const (
+	// Dir is the directory of the recordings, relative to the root of the repository.
+	Dir = "cmd/internal/contract/testdata"
+	// firstFrozen is the index in .ci/baseline of 9a33083f. The commits before it already differed
+	// from their successors. From it on, behavior may change only to correct a wrong result.
+	firstFrozen = 2
+	// correction begins the comment above the differences that do so.
+	correction = "# Corrects a wrong result:"
+)
+
+// Lookup returns this build's facts about a recorded entry, and whether the entry still exists.
+type Lookup func(name string) (Facts, bool)
+
+// Baseline returns the abbreviated commits in .ci/baseline, oldest first. The commit at index i
+// wrote data format i+1.
+func Baseline(repository fs.FS) ([]string, error) {
+	text, err := fs.ReadFile(repository, ".ci/baseline")
+	if err != nil {
+		return nil, err
+	}
+	commits := strings.Fields(string(text))
+	if len(commits) <= firstFrozen {
+		return nil, errors.New(".ci/baseline has lost a commit: commits are only ever appended")
+	}
+	for i, commit := range commits {
+		commits[i] = fmt.Sprintf("%.8s", commit)
+	}
+	return commits, nil
+}
+
+// Check compares one part of every baseline commit's recording with this build. It returns an
+// error for each difference that is not listed, and for each listed one that no longer occurs.
+func Check(repository fs.FS, part string, current Lookup) error {
+	commits, err := Baseline(repository)
+	if err != nil {
+		return err
+	}
+	known, err := knownDifferences(repository, commits)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, commit := range commits {
+		recorded, err := recording(repository, commit, part)
+		if err != nil {
+			return fmt.Errorf("read the %s recording of %s (CONTRIBUTING.md explains how to make it): %w", part, commit, err)
+		}
+		found, listed := differences(recorded, current), known[source{commit, part}]
+		for _, d := range found {
+			if !slices.Contains(listed, d) {
+				errs = append(errs, fmt.Errorf("breaks compatibility with %s | %s | %s", commit, part, d))
+			}
+		}
+		for _, d := range listed {
+			if !slices.Contains(found, d) {
+				errs = append(errs, fmt.Errorf("listed in %s/differences.txt but does not occur: %s | %s | %s", Dir, commit, part, d))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func recording(repository fs.FS, commit, part string) (Transcript, error) {
+	text, err := fs.ReadFile(repository, path.Join(Dir, commit, part+".txt"))
+	if err != nil {
+		return nil, err
+	}
+	return Parse(string(text))
+}
+
+// differences describes each recorded entry or fact that this build does not reproduce.
+func differences(recorded Transcript, current Lookup) (found []string) {
+	for _, e := range recorded {
+		facts, ok := current(e.Name)
+		if !ok {
+			found = append(found, e.Name+" | gone")
+			continue
+		}
+		for _, key := range slices.Sorted(maps.Keys(e.Facts)) {
+			now, ok := facts[key]
+			if !ok {
+				now = "gone"
+			}
+			if now != e.Facts[key] {
+				found = append(found, fmt.Sprintf("%s | %s: %s -> %s", e.Name, key, e.Facts[key], now))
+			}
+		}
+	}
+	return found
+}
+
+// source identifies a recording.
+type source struct{ commit, part string }
+
+// knownDifferences reads differences.txt: paragraphs of a comment that gives the reason, followed
+// by lines of the form "COMMIT... | PART | DIFFERENCE".
+func knownDifferences(repository fs.FS, commits []string) (map[source][]string, error) {
+	text, err := fs.ReadFile(repository, path.Join(Dir, "differences.txt"))
+	if err != nil {
+		return nil, err
+	}
+	known := map[source][]string{}
+	for paragraph := range strings.SplitSeq(string(text), "\n\n") {
+		for line := range strings.SplitSeq(paragraph, "\n") {
+			if line == "" || line[0] == '#' {
+				continue
+			}
+			columns := strings.SplitN(line, " | ", 3)
+			if len(columns) < 3 || !slices.Contains(Parts, columns[1]) || paragraph[0] != '#' {
+				return nil, fmt.Errorf("differences.txt: %q is not COMMIT... | PART | DIFFERENCE below a comment", line)
+			}
+			for commit := range strings.FieldsSeq(columns[0]) {
+				switch i := slices.Index(commits, commit); {
+				case i < 0:
+					return nil, fmt.Errorf("differences.txt: %s is not in .ci/baseline", commit)
+				case i >= firstFrozen && !strings.HasPrefix(paragraph, correction):
+					return nil, fmt.Errorf("differences.txt: %q: what %s offered must keep working, unless the comment begins with %q", line, commit, correction)
+				}
+				s := source{commit, columns[1]}
+				known[s] = append(known[s], columns[2])
+			}
+		}
+	}
+	return known, nil
+}

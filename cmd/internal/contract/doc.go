@@ -1,0 +1,15 @@
+// Package contract checks that this build still offers what each commit in .ci/baseline offered.
+// Only tests import it.
+//
+// testdata/COMMIT holds the recordings of a commit, one file per part:
+//
+//	commands  every command of coflux with its flags and their defaults
+//	node      the same for coflux-node
+//	routes    every HTTP route with its query parameters and request fields
+//	python    every public Python name with its parameters
+//	scenario  the outcomes of everyday commands, requests and Python calls
+//
+// Every recorded fact must still hold, unless testdata/differences.txt lists the change. New
+// entries and new facts are allowed. Each part is checked by a test named TestContract..., in the
+// package that can observe it. CONTRIBUTING.md explains how to record a commit.
+package contract

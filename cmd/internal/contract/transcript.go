@@ -1,0 +1,63 @@
+package contract
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Facts are the observations about one entry, such as "status" = "0". Neither keys nor values
+// contain newlines, and keys do not contain ": ".
+type Facts map[string]string
+
+// Entry is a command, route, Python name or scenario step with what was observed about it.
+type Entry struct {
+	Name  string
+	Facts Facts
+}
+
+// Transcript is a list of entries with unique names.
+type Transcript []Entry
+
+// Lookup returns the facts of the named entry, and whether it exists.
+func (t Transcript) Lookup(name string) (Facts, bool) {
+	i := slices.IndexFunc(t, func(e Entry) bool { return e.Name == name })
+	if i < 0 {
+		return nil, false
+	}
+	return t[i].Facts, true
+}
+
+// String returns the text of a recording: each name on its own line, followed by its indented facts.
+func (t Transcript) String() string {
+	var b strings.Builder
+	for _, e := range t {
+		fmt.Fprintln(&b, e.Name)
+		for _, key := range slices.Sorted(maps.Keys(e.Facts)) {
+			fmt.Fprintf(&b, "  %s: %s\n", key, e.Facts[key])
+		}
+	}
+	return b.String()
+}
+
+// Parse is the inverse of Transcript.String.
+func Parse(text string) (Transcript, error) {
+	var t Transcript
+	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
+		fact, indented := strings.CutPrefix(line, "  ")
+		key, value, isFact := strings.Cut(fact, ": ")
+		switch {
+		case indented && isFact && len(t) > 0:
+			t[len(t)-1].Facts[key] = value
+		case indented || line == "":
+			return nil, fmt.Errorf("line %q is neither a name nor a fact", line)
+		default:
+			if _, repeated := t.Lookup(line); repeated {
+				return nil, fmt.Errorf("entry %q occurs twice", line)
+			}
+			t = append(t, Entry{line, Facts{}})
+		}
+	}
+	return t, nil
+}

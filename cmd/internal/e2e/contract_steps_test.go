@@ -1,0 +1,372 @@
+package e2e
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/contract"
+)
+
+// scenario runs steps against one build and collects their outcomes. In a step, {name} stands for
+// an id that was given that name, and the transcript has the name in place of the id.
+type scenario struct {
+	*mesh
+	programs programs
+	node     *node
+	ids      map[string]string // by name
+	steps    []*step
+	gates    int
+}
+
+// step is the outcome of a command or a request.
+type step struct {
+	name           string
+	status         int // exit status or HTTP status
+	stdout, stderr string
+	header         http.Header
+	facts          contract.Facts // beyond the status and the JSON document
+	exact          bool           // every value of the document is stable
+}
+
+// startScenario starts one node of a build, serving testdata/contract/served.
+func startScenario(t *testing.T, p programs) *scenario {
+	t.Helper()
+	s := &scenario{mesh: newMesh(t), programs: p, ids: map[string]string{}}
+	s.must(os.CopyFS(s.dir, os.DirFS(filepath.Join("testdata", "contract"))))
+	s.code, s.program = filepath.Join(s.dir, "served"), p.node()
+	s.env = []string{"COFLUX_MESH_SECRET=" + strings.Repeat("5e", 32)}
+	s.node = s.add("--repo", "shop", "--concurrency", "8")
+	s.until("GET /readyz", "")
+	s.ids["workspace"] = s.until("GET /topics/workspaces", `^\{"(\w+)"`)
+	s.ids["session"] = s.until("GET /topics/workspaces/{workspace}/sessions", `^\{"([^"]+)".*"order"`)
+	s.ids["node"] = s.until("GET /api/nodes", `"leader":"([^"]+)"`)
+	s.until("GET /topics/workspaces/{workspace}/manifests", `"order"`)
+	return s
+}
+
+func (s *scenario) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// expand replaces the names in text by their ids.
+func (s *scenario) expand(text string) string {
+	for name, id := range s.ids {
+		text = strings.ReplaceAll(text, "{"+name+"}", id)
+	}
+	return text
+}
+
+// record adds a step to the transcript. A name that occurs again gets a number.
+func (s *scenario) record(name string, st *step) *step {
+	st.name = name
+	for n, i := 2, 0; i < len(s.steps); i++ {
+		if s.steps[i].name == st.name {
+			st.name, n = fmt.Sprintf("%s #%d", name, n), n+1
+		}
+	}
+	s.steps = append(s.steps, st)
+	return st
+}
+
+// shellWord matches a word of a command line, which may be in single quotes.
+var shellWord = regexp.MustCompile(`'([^']*)'|(\S+)`)
+
+// execute runs a command line of coflux, coflux-node or python3 against host, without recording it.
+func (s *scenario) execute(line, host string) *step {
+	s.t.Helper()
+	var argv []string
+	for _, m := range shellWord.FindAllStringSubmatch(s.expand(line), -1) {
+		argv = append(argv, m[1]+m[2])
+	}
+	var env []string
+	for strings.Contains(argv[0], "=") {
+		env, argv = append(env, argv[0]), argv[1:]
+	}
+	if argv[0] != "python3" {
+		argv[0] = filepath.Join(s.programs.bin, argv[0])
+	}
+	ctx, cancel := context.WithTimeout(s.t.Context(), 2*patience)
+	defer cancel()
+	var stdout, stderr strings.Builder
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = s.dir, &stdout, &stderr, time.Second
+	cmd.Env = append(environment(), "COFLUX_HOST="+host, "XDG_CONFIG_HOME="+s.dir, "TZ=UTC", "PYTHONDONTWRITEBYTECODE=1",
+		"PYTHONPATH="+s.programs.sdk()+string(filepath.ListSeparator)+s.code)
+	cmd.Env = append(cmd.Env, env...)
+	if err := cmd.Run(); cmd.ProcessState == nil || ctx.Err() != nil {
+		s.t.Fatalf("%s: %v\n%s", line, err, &stderr)
+	}
+	return &step{status: cmd.ProcessState.ExitCode(), stdout: stdout.String(), stderr: stderr.String(), facts: contract.Facts{}}
+}
+
+// run records the exit status of each command, and its JSON document if it has -o json.
+func (s *scenario) run(lines ...string) (last *step) {
+	s.t.Helper()
+	for _, line := range lines {
+		last = s.record(line, s.execute(line, s.node.host()))
+	}
+	return last
+}
+
+// prints records the exit status and the exact stdout of each command. It is for output that
+// scripts read, not for messages to people, which may be reworded.
+func (s *scenario) prints(lines ...string) {
+	s.t.Helper()
+	for _, line := range lines {
+		st := s.run(line)
+		st.facts["stdout"] = strconv.Quote(st.stdout)
+	}
+}
+
+// columns records the exit status of a command, and the header of the table that it prints.
+func (s *scenario) columns(line string) {
+	s.t.Helper()
+	st := s.run(line)
+	header, _, _ := strings.Cut(st.stdout, "\n")
+	st.facts["columns"] = regexp.MustCompile(` {2,}`).ReplaceAllString(strings.TrimSpace(header), ", ")
+}
+
+// values records the exit status of a command, and the JSON that it prints with all values.
+func (s *scenario) values(line string) {
+	s.t.Helper()
+	s.run(line).exact = true
+}
+
+// send makes a request such as "GET /api/nodes" without recording it. The status is 0 if the node
+// does not answer.
+func (s *scenario) send(line, body string, header ...string) *step {
+	s.t.Helper()
+	method, target, _ := strings.Cut(s.expand(line), " ")
+	return roundTrip(s.node, method, target, s.expand(body), header...)
+}
+
+// roundTrip sends a node a request with a JSON body, and headers given as pairs of name and value.
+func roundTrip(n *node, method, target, body string, header ...string) *step {
+	n.m.t.Helper()
+	ctx, cancel := context.WithTimeout(n.m.t.Context(), 2*patience)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, method, "http://"+n.host()+target, strings.NewReader(body))
+	if err != nil {
+		n.m.t.Fatal(err)
+	}
+	r.Header.Set("Content-Type", "application/json")
+	for i := 0; i < len(header); i += 2 {
+		r.Header.Set(header[i], header[i+1])
+	}
+	res, err := n.m.transport.RoundTrip(r)
+	if err != nil {
+		return &step{stderr: err.Error()}
+	}
+	defer res.Body.Close()
+	text, _ := io.ReadAll(res.Body)
+	return &step{status: res.StatusCode, stdout: string(text), header: res.Header, facts: contract.Facts{}}
+}
+
+// request records the status and the JSON reply of each request, written as "METHOD PATH [BODY]".
+func (s *scenario) request(lines ...string) (last *step) {
+	s.t.Helper()
+	for _, line := range lines {
+		words := append(strings.SplitN(line, " ", 3), "")
+		last = s.record(line, s.send(words[0]+" "+words[1], words[2]))
+	}
+	return last
+}
+
+// until repeats a request until it succeeds with a reply that matches pattern, and returns the last
+// group of the match.
+func (s *scenario) until(line, pattern string) (match string) {
+	s.t.Helper()
+	want := regexp.MustCompile(s.expand(pattern))
+	await(s.t, patience, func() string {
+		r := s.send(line, "")
+		m := want.FindStringSubmatch(compact(r.stdout))
+		if r.status != http.StatusOK || m == nil {
+			return fmt.Sprintf("%s answers %d %s%s, want %s", line, r.status, r.stdout, r.stderr, want)
+		}
+		match = m[len(m)-1]
+		return ""
+	})
+	return match
+}
+
+// name gives a name to the string in a field of a step's JSON output.
+func (s *scenario) name(name, field string, st *step) {
+	s.t.Helper()
+	m := regexp.MustCompile(`"` + field + `":\s*"([^"]+)"`).FindStringSubmatch(st.stdout)
+	if m == nil {
+		s.t.Fatalf("%s has no field %s: status %d\n%s%s", st.name, field, st.status, st.stdout, st.stderr)
+	}
+	s.ids[name] = m[1]
+}
+
+// nameLatest gives a name to the newest run.
+func (s *scenario) nameLatest(name string) {
+	s.t.Helper()
+	s.name(name, "runId", s.send("GET /api/runs?workspaceId={workspace}&limit=1", ""))
+}
+
+// finished waits until a named run has ended.
+func (s *scenario) finished(name string) {
+	s.t.Helper()
+	s.until("GET /api/await_run?workspaceId={workspace}&runId={"+name+"}", `"done":true`)
+}
+
+// pollsOfAWait is the number of polls after which a program counts as waiting for a run.
+const pollsOfAWait = 3
+
+// blocks records whether a program waits for a run of shop/gated, which cannot end while its gate is
+// closed. The program either submits that run with the argument {gate}, or gets its id as {running}.
+//
+// No timer decides. A proxy lets the program's long polls return at once, and opens the gate when
+// the program keeps polling. So a program that ends while the gate is closed has not waited.
+func (s *scenario) blocks(line string) {
+	s.t.Helper()
+	s.gates++
+	gate := "g" + strconv.Itoa(s.gates)
+	command := strings.ReplaceAll(line, "{gate}", gate)
+	started := func() {
+		await(s.t, patience, func() string {
+			if _, err := os.Stat(filepath.Join(s.code, "started-"+gate)); err != nil {
+				return line + ": the run has not started"
+			}
+			return ""
+		})
+		s.nameLatest(gate)
+	}
+	if strings.Contains(line, "{running}") {
+		s.execute(`coflux submit --no-wait shop/gated "`+gate+`"`, s.node.host())
+		started()
+		command = strings.ReplaceAll(line, "{running}", s.ids[gate])
+	}
+
+	var opened atomic.Bool
+	var polls atomic.Int64
+	open := func() {
+		opened.Store(true)
+		_ = os.WriteFile(filepath.Join(s.code, "gate-"+gate), nil, 0o600)
+	}
+	timeout := regexp.MustCompile(`(timeoutMs(?:=|":\s*))\d+`)
+	proxy := httptest.NewServer(&httputil.ReverseProxy{Transport: s.transport, Rewrite: func(r *httputil.ProxyRequest) {
+		r.SetURL(&url.URL{Scheme: "http", Host: s.node.host()})
+		if !strings.HasPrefix(r.In.URL.Path, "/api/await_run") {
+			return
+		}
+		if polls.Add(1) >= pollsOfAWait {
+			open()
+			return
+		}
+		r.Out.URL.RawQuery = timeout.ReplaceAllString(r.In.URL.RawQuery, "${1}0")
+		if body, _ := io.ReadAll(r.In.Body); len(body) > 0 {
+			body = timeout.ReplaceAll(body, []byte("${1}0"))
+			r.Out.Body, r.Out.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+		}
+	}})
+	defer proxy.Close()
+	defer time.AfterFunc(patience, open).Stop() // for a program that waits in another way
+
+	st := s.record(line, s.execute(command, proxy.Listener.Addr().String()))
+	st.facts["waits for the run"] = strconv.FormatBool(opened.Load())
+	st.stdout, st.stderr = "", "" // how far the run is differs from time to time
+	open()
+	started()
+	s.finished(gate)
+}
+
+// transcript converts the recorded steps to facts.
+func (s *scenario) transcript() (all contract.Transcript) {
+	var pairs []string
+	longestFirst := func(a, b string) int { return len(s.ids[b]) - len(s.ids[a]) } // one id may contain another
+	for _, name := range slices.SortedFunc(maps.Keys(s.ids), longestFirst) {
+		pairs = append(pairs, s.ids[name], "{"+name+"}")
+	}
+	named := strings.NewReplacer(pairs...)
+	for _, st := range s.steps {
+		facts := contract.Facts{"status": strconv.Itoa(st.status)}
+		for key, value := range st.facts {
+			facts[key] = named.Replace(value)
+		}
+		if st.exact || st.header != nil || strings.Contains(st.name, "-o json") {
+			lines := strings.Split(strings.TrimSpace(st.stderr), "\n")
+			for root, text := range map[string]string{"json": st.stdout, "stderr": lines[len(lines)-1]} {
+				var document any
+				if json.Unmarshal([]byte(named.Replace(text)), &document) == nil {
+					flatten(facts, root, "", document, st.exact)
+				}
+			}
+		}
+		all = append(all, contract.Entry{Name: st.name, Facts: facts})
+	}
+	return all
+}
+
+var (
+	// stableField matches the JSON fields whose values are the same in every run of the scenario, on
+	// every machine. Of other strings and numbers, only the type is recorded.
+	stableField = regexp.MustCompile(`^(` + strings.Join([]string{
+		"type", "kind", "status", "state", "role", "error", "level", "outcome", "name", "module", "target", "workflow",
+		"title", "template", "attempt", "priority", "limit", "size", "path", "blobKey", "default", "cron", "every",
+		"timezone", "overlap", "catchUp", "jitter", "calendar", "freeDay", "perMinute", "maxSize", "timeout", "delay",
+		"keepMs", "keepRuns", "keepBytes", "archiveAfterMs", "backoffMin", "backoffMax", "totalCount", "totalSize", "instruction",
+		"steps", "stepNumber", "date", "weekend", "what", "slots",
+	}, "|") + `)$`)
+	// userData matches the fields that hold the scenario's own values, which are stable at any depth.
+	userData = regexp.MustCompile(`^(data|labels|requires|parameters)$`)
+	// racyField matches the fields whose content depends on timing: measurements that may not have
+	// arrived yet, and the calls that an execution happened to wait for.
+	racyField = regexp.MustCompile(`^(used|machine|dependencies)$`)
+	// namedID matches a value that begins with the name of an id.
+	namedID = regexp.MustCompile(`^\{\w+\}[\w:/]*$`)
+)
+
+// flatten adds a fact for a JSON value at path, and for everything in it.
+func flatten(facts contract.Facts, path, field string, value any, exact bool) {
+	if racyField.MatchString(field) {
+		return
+	}
+	exact = exact || userData.MatchString(field)
+	encoded, _ := json.Marshal(value)
+	text, kind := string(encoded), ""
+	switch v := value.(type) {
+	case map[string]any:
+		kind = "object"
+		for key, item := range v {
+			flatten(facts, path+"."+key, key, item, exact)
+		}
+	case []any:
+		kind = fmt.Sprintf("array of %d", len(v))
+		for i, item := range v {
+			flatten(facts, fmt.Sprintf("%s[%d]", path, i), field, item, exact)
+		}
+	case string:
+		if !exact && !stableField.MatchString(field) && !namedID.MatchString(v) {
+			kind = "string"
+		}
+	case float64:
+		if !exact && !stableField.MatchString(field) {
+			kind = "number"
+		}
+	}
+	facts[path] = cmp.Or(kind, text)
+}

@@ -1,0 +1,270 @@
+package e2e
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/contract"
+)
+
+// TestContract plays the scenario once against this build, and compares the outcome, the routes and
+// the Python names with the recordings of every baseline commit. See package contract.
+func TestContract(t *testing.T) {
+	t.Parallel()
+	current := programs{bin: bin, source: repository(t)}
+	s := startScenario(t, current)
+	check := func(part string, observed contract.Transcript) {
+		if err := contract.Check(os.DirFS(current.source), part, observed.Lookup); err != nil {
+			t.Error(err)
+		}
+	}
+	check("python", pythonSurface(t, current))
+	check("routes", s.routeSurface())
+	check("scenario", s.play(len(baseline(t))))
+}
+
+// play runs the steps that a commit of the given format supports. The steps of later formats come
+// after those of earlier ones, so they cannot change what those observe.
+func (s *scenario) play(format int) contract.Transcript {
+	s.results()
+	s.listings()
+	s.control()
+	s.requests()
+	s.waiting()
+	s.mistakes()
+	if format >= 2 {
+		s.secondFormat()
+	}
+	if format >= 3 {
+		s.thirdFormat()
+	}
+	s.outage()
+	return s.transcript()
+}
+
+// results covers runs that succeed and fail.
+func (s *scenario) results() {
+	s.prints(`coflux submit shop/order 3 '"Joe"'`)
+	s.nameLatest("good")
+	s.prints("coflux submit shop/fail")
+	s.nameLatest("failed")
+	s.prints("coflux runs result {good}", "coflux runs result {good}:2")
+	s.until("GET /logs?run={good}", "ordered")
+	s.run(
+		"coflux runs result {good} -o json",
+		"coflux runs result {failed}",
+		"coflux runs result {failed} -o json",
+		"coflux runs inspect {good}",
+		"coflux runs inspect {good} -o json",
+		"coflux runs inspect {failed}",
+		"coflux runs inspect {failed} --no-wait -o json",
+		"coflux logs {good}",
+		"coflux logs {good} -o json",
+	)
+	st := s.run("coflux runs inspect {good} --no-wait")
+	st.facts["prints JSON"] = strconv.FormatBool(strings.HasPrefix(st.stdout, "{"))
+	s.name("keyed", "runId", s.run("coflux submit shop/order 1 --no-wait --idempotency-key k -o json"))
+	s.finished("keyed")
+	s.prints("coflux submit shop/order 2 --no-wait --idempotency-key k", "coflux runs result {keyed}")
+	s.run("coflux workflow.run shop report -o json")
+	s.nameLatest("report")
+	s.name("asset", "assetId", s.run("coflux runs result {report} -o json"))
+	s.run("coflux assets inspect {asset} -o json")
+	st = s.run("coflux assets download {asset} --to files")
+	text, _ := os.ReadFile(filepath.Join(s.dir, "files", "report.txt"))
+	st.facts["files/report.txt"] = strconv.Quote(string(text))
+	s.ids["blob"] = fmt.Sprintf("%x", sha256.Sum256([]byte("four pages")))
+	s.prints("coflux blobs put files/report.txt", "coflux blobs get {blob}")
+	s.request("HEAD /blobs/{blob}")
+}
+
+// listings covers the commands that show the state of the mesh.
+func (s *scenario) listings() {
+	s.columns("coflux runs list")
+	s.columns("coflux workspaces list")
+	s.run(
+		"coflux runs list --limit 3 -o json",
+		"coflux workspaces list -o json",
+		"coflux manifests inspect -o json",
+		"coflux nodes -o json",
+		"coflux history -o json",
+		"coflux version -o json",
+		"coflux backup save backup.tar",
+		"coflux backup inspect backup.tar",
+	)
+}
+
+// control covers prompts, cancellation, reruns and workspaces, and the Python calls inside a run.
+func (s *scenario) control() {
+	s.name("asking", "runId", s.run("coflux submit shop/ask --no-wait -o json"))
+	s.until("GET /topics/workspaces/{workspace}/inputs", "{asking}/i1")
+	s.run(
+		"coflux inputs list -o json",
+		"coflux inputs inspect {asking}/i1 -o json",
+		`coflux inputs respond {asking}/i1 '"yes"'`,
+		`coflux inputs respond {asking}/i1 '"no"'`,
+	)
+	s.finished("asking")
+	s.prints("coflux runs result {asking}")
+
+	s.name("queued", "runId", s.run("coflux submit shop/unplaced --no-wait -o json"))
+	s.run("coflux queue -o json", "coflux runs cancel {queued}", "coflux runs result {queued}", "coflux runs result {queued} -o json", "coflux runs inspect {queued}")
+	s.run("coflux runs rerun {failed}:1", "coflux runs rerun {keyed}:1 --no-wait -o json")
+	s.finished("keyed")
+	s.run("coflux workspaces create trial --base default")
+	s.ids["trial"] = s.until("GET /topics/workspaces", `"(\w+)":\{[^{}]*"name":"trial"`)
+	s.run("coflux -w trial workspaces pause", "coflux -w trial workspaces resume", "coflux -w trial workspaces archive")
+
+	s.run("coflux submit shop/calls")
+	s.nameLatest("calls")
+	s.values("coflux runs result {calls}")
+}
+
+// requests covers HTTP without the command line.
+func (s *scenario) requests() {
+	const submit = `POST /api/submit_workflow {"workspaceId":"{workspace}","module":"shop",`
+	s.name("posted", "runId", s.request(submit+`"target":"order","arguments":[["json","2"]]}`))
+	s.request(
+		"GET /api/await_run?workspaceId={workspace}&runId={posted}&timeoutMs=60000",
+		"GET /api/runs?workspaceId={workspace}&limit=1",
+		"GET /topics/workspaces",
+		"GET /api/discover",
+		"GET /healthz",
+		"GET /readyz",
+	)
+	s.name("optioned", "runId", s.request(submit+`"target":"order","arguments":[["json","1"]],"delay":3600000,"memo":true,"requires":{"gpu":["a"]},"retries":{"limit":2}}`))
+	s.request(
+		"GET /topics/workspaces/{workspace}/runs/{optioned}",
+		"GET /api/await_run?workspaceId={workspace}&runId={optioned}&timeoutMs=0",
+		`POST /api/cancel_execution {"workspaceId":"{workspace}","executionId":"{optioned}:1:1"}`,
+		submit+`"target":"nothing","arguments":[]}`,
+		submit+`"target":7}`,
+		submit+`"target":"order","arguments":[["json","1"]],"delay":"soon"}`,
+		"POST /api/submit_workflow {",
+		"GET /api/submit_workflow",
+		"GET /api/runs",
+		"GET /api/runs?workspaceId={workspace}&limit=many",
+		"GET /api/nothing",
+		"GET /topics/workspaces/{workspace}/runs/R222222",
+	)
+}
+
+// waiting covers which commands wait for the end of a run.
+func (s *scenario) waiting() {
+	s.blocks(`coflux submit shop/gated "{gate}"`)
+	s.blocks(`coflux submit shop/gated "{gate}" -o json`)
+	s.blocks(`coflux submit shop/gated "{gate}" --no-wait`)
+	s.blocks("coflux runs inspect {running}")
+	s.blocks("coflux runs inspect {running} -o json")
+	s.blocks("coflux runs inspect {running} --no-wait")
+	s.blocks("coflux runs result {running}")
+	s.blocks("coflux runs result {running} -o json")
+	s.blocks("coflux logs {running}")
+}
+
+// mistakes covers the exit statuses of commands that cannot work.
+func (s *scenario) mistakes() {
+	s.run(
+		"coflux nothing",
+		"coflux runs list --nothing",
+		"coflux submit",
+		"coflux submit shop/nothing",
+		"coflux submit shop/order 1 2 3",
+		"coflux runs result R222222 -o json",
+		"coflux -w nothing runs list",
+		"coflux assets download {asset} --to files/report.txt",
+		"coflux-node --nothing",
+	)
+}
+
+// secondFormat covers what came with 4ed3e10.
+func (s *scenario) secondFormat() {
+	s.must(os.WriteFile(filepath.Join(s.dir, "secret"), []byte("postgres://db"), 0o600))
+	s.run("coflux secrets set DB_URL --file secret", "coflux secrets list -o json", "coflux deploy second --name extras")
+	s.values("coflux submit --result extras/calls")
+	s.prints("coflux submit --result extras/numbers", "coflux submit --result shop/order --arg count=2 --arg who=Ann", "coflux submit --result shop/fail")
+	s.values("python3 program.py 2")
+	s.blocks(`coflux submit --result shop/gated {gate}`)
+	s.blocks(`python3 -c 'import coflux; coflux.Client().run("{running}").result()'`)
+	s.run(
+		"coflux runs list --status failed --workflow shop/fail --limit 1 -o json",
+		"coflux concurrency set db 5",
+		"coflux concurrency list -o json",
+		"coflux schedules create nightly shop/order 1 --cron '0 2 * * *' --timezone Europe/Berlin --paused",
+		"coflux schedules inspect nightly -o json",
+		"coflux schedules create wrong shop/order 1 --cron '0 25 * * *'",
+		"coflux schedules run nightly",
+	)
+	s.columns("coflux runs list --limit 1")
+	s.run("coflux schedules delete nightly")
+	s.name("reader", "token", s.run("coflux tokens create --name reader --role read -o json"))
+	s.ids["token"] = s.until("GET /topics/tokens", `^\{"(\w+)"`)
+	s.run("COFLUX_TOKEN={reader} coflux submit shop/order 1", "coflux tokens list -o json", "coflux why {good}")
+	s.request(`POST /api/await_runs {"workspaceId":"{workspace}","runIds":["{good}","{failed}"],"timeoutMs":0}`)
+}
+
+// thirdFormat covers what came with 9a33083f.
+func (s *scenario) thirdFormat() {
+	s.must(os.WriteFile(filepath.Join(s.dir, "sales.csv"), []byte("region,amount\nnorth,2\n"), 0o600))
+	s.run("coflux deploy third --name office")
+	s.prints("coflux submit --result count sales.csv --label team=core")
+	s.values("python3 program.py 3")
+	s.blocks("coflux runs inspect {running} --wait")
+	s.run("coflux runs inspect {failed} --wait", "coflux runs", "coflux costs", "coflux runs list --label team=core -o json", "coflux submit office/share")
+	s.nameLatest("broken")
+	s.run("coflux runs repair {broken} --arg 2=2 --note halved")
+	s.prints("coflux runs result {broken}")
+	s.run(
+		"coflux calendars set shop --weekend fri,sat --free 2090-01-02=Closed",
+		"coflux calendars inspect shop 2090 -o json",
+		"coflux schedules create daily shop/order 1 --cron '0 6 * * *' --calendar shop --paused",
+		"coflux schedules list -o json",
+		"coflux calendars delete shop",
+		"coflux triggers look polled",
+		"coflux triggers pause polled",
+		"coflux triggers inspect follower -o json",
+		"coflux triggers forget polled",
+		"coflux nodes drain n1",
+		"coflux nodes back n1",
+	)
+
+	hook := s.run("coflux webhooks add orders shop/order --wait 1m -o json")
+	s.name("hook", "path", hook)
+	s.name("secret", "secret", hook)
+	for range 2 {
+		s.record("POST {hook} with its secret and a key", s.send("POST {hook}", `{"count":3}`, "Authorization", "Bearer "+s.ids["secret"], "Idempotency-Key", "1")).exact = true
+	}
+	s.nameLatest("hooked")
+	s.request(`POST {hook} {"count":3}`)
+	s.record("POST {hook} with an unknown field", s.send("POST {hook}", `{"color":"red"}`, "Authorization", "Bearer "+s.ids["secret"]))
+
+	s.name("desk", "runId", s.request(`POST /api/desk/start {"workspaceId":"{workspace}","module":"office","target":"greet","values":{"name":"Ann"}}`))
+	s.finished("desk")
+	s.request("GET /api/desk/run?runId={desk}")
+}
+
+// outage covers a mesh that has lost its majority, and then its last node.
+func (s *scenario) outage() {
+	others := []*node{s.add("--workspace", "idle"), s.add("--workspace", "idle")}
+	s.until("GET /api/nodes", `("role":"voter".*){2}`)
+	for _, n := range others {
+		n.killed()
+	}
+	await(s.t, patience, func() string {
+		if r := s.send("GET /api/nodes", ""); !strings.Contains(compact(r.stdout), `"quorum":false`) {
+			return "the node still reports a majority: " + r.stdout
+		}
+		return ""
+	})
+	s.record("without a majority: coflux nodes", s.execute("coflux nodes", s.node.host()))
+	s.record("without a majority: GET /readyz", s.send("GET /readyz", ""))
+	s.node.signal(s.t, syscall.SIGTERM)
+	s.record("coflux-node after SIGTERM", &step{status: s.node.wait(s.t, patience)})
+	s.record("without a node: coflux runs list -o json", s.execute("coflux runs list -o json", s.node.host()))
+}

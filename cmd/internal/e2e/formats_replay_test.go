@@ -1,0 +1,83 @@
+package e2e
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// effects returns how often each effect of testdata/formats/code/replay.py has happened, before the
+// upgrade and after it.
+func (f *format) effects() map[string]int {
+	f.t.Helper()
+	text, err := os.ReadFile(filepath.Join(f.notes, "effects"))
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	counts := map[string]int{}
+	for line := range strings.Lines(string(text)) {
+		counts[strings.TrimSpace(line)]++
+	}
+	return counts
+}
+
+// returns waits for the end of a run and compares its result with compact JSON.
+func (f *format) returns(run, want string) {
+	f.t.Helper()
+	f.coflux("runs", "inspect", "--wait", run)
+	if got := compact(f.coflux("runs", "result", run)); got != want {
+		f.t.Errorf("run %s returned %s, want %s", run, got, want)
+	}
+}
+
+// answer responds to a prompt as soon as it is open.
+func (f *format) answer(prompt, value string) {
+	f.t.Helper()
+	f.until("inputs list", prompt)
+	f.coflux("inputs", "respond", prompt, value)
+}
+
+// replay checks that cached results are found, and that durable, suspended and repaired runs resume
+// without repeating an effect. The gate must be open.
+func (f *format) replay() {
+	f.t.Helper()
+	// The result has the comment of the old call, which is not part of the key.
+	f.returns(submitted(f.asked, "replay/cached", "after", "1"), `[[],"before","1 chair in CHF",2,"in a file"]`)
+	f.returns(submitted(f.asked, "replay/cached", "after", "2"), `[[],"before","1 chair in CHF",3,"in a file"]`)
+	f.says(`^3\s*$`, "submit", "--result", "replay/cached_workflow", `{"b": 1, "a": 2}`)
+
+	// A repeated first prompt, or a second one with a new key, would leave this run waiting.
+	f.answer(f.runs["calls"]+"/i2", `"ship"`)
+	f.returns(f.runs["calls"], `[[],[1,2,3],true,"from the child",5,"ship",4]`)
+	f.returns(f.runs["batches"], `[8955050,[0,10,20,30,40,50,60,70,80]]`)
+	f.returns(f.runs["interrupted"], `[5,"abandoned"]`)
+	f.answer(f.runs["suspended"]+"/i1", `"go"`)
+	f.returns(f.runs["suspended"], `["dict","set","dataclass","go"]`)
+	f.says(f.runs["batches"], "runs", "list", "--label", "team=core")
+
+	f.coflux("runs", "repair", f.runs["broken unrepaired"], "--arg", "3=3", "--no-wait")
+	f.coflux("runs", "rerun", f.runs["broken alone"], "--no-wait")
+	for name, share := range map[string]string{"unrepaired": "28", "argument": "42", "value": "21", "alone": "12"} {
+		f.answer(f.runs["broken "+name]+"/i1", `"ok"`)
+		f.returns(f.runs["broken "+name], "["+share+`,"ok"]`)
+	}
+	f.says("by phone", "runs", "inspect", f.runs["broken value"], "-o", "json")
+
+	effects := f.effects()
+	// Cache(code=True) hashes bytecode, which differs between versions of Python.
+	if stdoutOf("python3", "-c", "import sys; print(sys.implementation.cache_tag, end='')") != f.runs["python"] {
+		delete(effects, "cached code 1")
+	}
+	for _, effect := range slices.Sorted(maps.Keys(effects)) {
+		if effects[effect] > 1 {
+			f.t.Errorf("%q has happened %d times", effect, effects[effect])
+		}
+	}
+	for _, effect := range []string{"cached code 2", "ticket 4", "scale 8", "page 4", "divide unrepaired 3"} {
+		if effects[effect] == 0 {
+			f.t.Errorf("%q has not happened after the upgrade", effect)
+		}
+	}
+}

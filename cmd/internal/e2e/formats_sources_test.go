@@ -1,0 +1,164 @@
+package e2e
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// triggers checks that the triggers of testdata/formats/code/sources.py start runs for a new file
+// and a new order, and none for the two that they had processed.
+func (f *format) triggers() {
+	f.t.Helper()
+	staged := filepath.Join(f.notes, "c.csv")
+	if err := errors.Join(
+		os.WriteFile(staged, []byte("ccc"), 0o600),
+		os.Rename(staged, filepath.Join(f.notes, "drop", "c.csv")),
+		os.WriteFile(filepath.Join(f.notes, "orders"), []byte("a\nb\nc\n"), 0o600),
+	); err != nil {
+		f.t.Fatal(err)
+	}
+	f.says("paused", "triggers", "inspect", "bill")
+	f.coflux("triggers", "resume", "bill")
+	for _, name := range []string{"load", "confirm", "pack", "bill"} {
+		f.coflux("triggers", "look", name)
+	}
+	for workflow, result := range map[string]string{
+		"load": "loaded ?.csv: ???", "report": "reported loaded ?.csv: ???", "confirm": "confirmed ?", "pack": "packed ?", "bill": "billed ?",
+	} {
+		var want, got []string
+		for _, name := range []string{"a", "b", "c"} {
+			want = append(want, `"`+strings.ReplaceAll(result, "?", name)+`"`)
+		}
+		// A poll starts its runs in order, so a repeated one exists by the time the new one has ended.
+		poll(patience, func() string {
+			if got = f.results("sources/" + workflow); !slices.Contains(got, want[2]) {
+				return "the run for c"
+			}
+			return ""
+		})
+		if !slices.Equal(got, want) {
+			f.t.Errorf("the runs of %s returned %s, want %s", workflow, got, want)
+		}
+	}
+}
+
+// results waits for all runs of a workflow and returns their sorted results.
+func (f *format) results(workflow string) (all []string) {
+	f.t.Helper()
+	for _, run := range document[struct {
+		Runs []struct{ RunID, Status string }
+	}](f.asked, "runs", "list", "--workflow", workflow).Runs {
+		if run.Status != "completed" {
+			f.coflux("runs", "inspect", "--wait", run.RunID)
+		}
+		all = append(all, compact(f.coflux("runs", "result", run.RunID)))
+	}
+	slices.Sort(all)
+	return all
+}
+
+// calendars checks that schedules still skip or move the days that their calendar makes free.
+func (f *format) calendars() {
+	f.t.Helper()
+	working := func(day time.Time) bool {
+		closed := day.Month() == time.December && day.Day() >= 24 && day.Day() <= 26
+		return !closed && day.Weekday() != time.Friday && day.Weekday() != time.Saturday
+	}
+	next := func(schedule, count string) []time.Time {
+		times := document[struct{ Times []time.Time }](f.asked, "schedules", "next", schedule, count).Times
+		if fmt.Sprint(len(times)) != count {
+			f.t.Fatalf("%s has %d due times, want %s", schedule, len(times), count)
+		}
+		return times
+	}
+	daily := next("sources/daily", "100")
+	for i, day := 0, daily[0]; i < len(daily); day = day.AddDate(0, 0, 1) {
+		if !working(day) {
+			continue
+		}
+		if !daily[i].Equal(day) {
+			f.t.Fatalf("sources/daily is due at %s, want %s", daily[i], day)
+		}
+		i++
+	}
+	for _, due := range next("moved", "7") {
+		want := time.Date(due.Year(), time.December, 25, 9, 0, 0, 0, time.UTC)
+		for !working(want) {
+			want = want.AddDate(0, 0, -1)
+		}
+		if !due.Equal(want) {
+			f.t.Errorf("moved is due at %s, want %s", due, want)
+		}
+	}
+	f.says("2090-01-06.*Closed", "calendars", "inspect", "shop", "2090", "-o", "json")
+	f.says("DE-HE", "calendars", "list")
+}
+
+// retained reports whether something that was stored with the webhook delivery, and is kept for the
+// given time, is certainly still there.
+func (f *format) retained(kept time.Duration) bool {
+	f.t.Helper()
+	written, err := time.Parse(time.RFC3339, f.runs["delivered at"])
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return time.Since(written) < kept-time.Hour
+}
+
+// answers sends a request, and compares the status and a part of the compact reply.
+func (f *format) answers(status int, part, method, target, body string, header ...string) {
+	f.t.Helper()
+	if r := roundTrip(f.asked, method, target, body, header...); r.status != status || !strings.Contains(compact(r.stdout), part) {
+		f.t.Errorf("%s %s answers %d %s%s, want %d and %s", method, target, r.status, r.stdout, r.stderr, status, part)
+	}
+}
+
+// webhooks checks that webhooks keep their URLs, secrets, settings and known deliveries.
+func (f *format) webhooks() {
+	f.t.Helper()
+	const body = `{"ref": "next"}`
+	deliver := func(status int, part, name, secret, delivery string) {
+		f.t.Helper()
+		mac := hmac.New(sha256.New, []byte(f.runs[secret+" secret"]))
+		_, _ = mac.Write([]byte(body))
+		f.answers(status, part, http.MethodPost, f.runs[name+" path"], body,
+			"X-Hub-Signature-256", fmt.Sprintf("sha256=%x", mac.Sum(nil)), "X-GitHub-Event", "tag", "X-GitHub-Delivery", delivery)
+	}
+	if f.retained(3 * 24 * time.Hour) {
+		deliver(http.StatusOK, `{"runId":"`+f.runs["delivered"]+`","repeated":true,"result":"push of main"}`, "pushes", "pushes", "first")
+	}
+	deliver(http.StatusOK, `"repeated":false,"result":"tag of next"`, "pushes", "pushes", "second")
+	deliver(http.StatusOK, `"repeated":true,"result":"tag of next"`, "pushes", "pushes", "second")
+	deliver(http.StatusUnauthorized, "", "pushes", "closed", "third")
+	deliver(http.StatusConflict, `"paused"`, "closed", "closed", "third")
+}
+
+// desk checks that a desk token keeps its role and its runs, with their uploaded files.
+func (f *format) desk() {
+	f.t.Helper()
+	run, ann := f.runs["desk"], []string{"Authorization", "Bearer " + f.runs["desk token"]}
+	f.returns(run, `"sales.csv has north in December"`)
+	var desk struct{ Workflows []struct{ Target string } }
+	r := roundTrip(f.asked, http.MethodGet, "/api/desk", "", ann...)
+	if err := json.Unmarshal([]byte(r.stdout), &desk); err != nil || len(desk.Workflows) != 1 || desk.Workflows[0].Target != "summary" {
+		f.t.Errorf("the desk offers %s, want only summary", r.stdout)
+	}
+	f.answers(http.StatusForbidden, "", http.MethodGet, "/api/nodes", "", ann...)
+	f.answers(http.StatusNotFound, "", http.MethodGet, "/api/desk/run?runId="+run, "")
+	if f.retained(90 * 24 * time.Hour) {
+		f.answers(http.StatusOK, run, http.MethodGet, "/api/desk", "", ann...)
+		f.answers(http.StatusOK, "sales.csv has north in December", http.MethodGet, "/api/desk/run?runId="+run, "", ann...)
+	}
+	// The rerun reads the uploaded file again.
+	f.coflux("runs", "rerun", run)
+	f.returns(run+":1:2", `"sales.csv has north in December"`)
+}

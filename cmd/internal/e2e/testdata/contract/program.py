@@ -1,0 +1,51 @@
+"""Calls the package coflux from outside a run, and prints the outcomes as JSON: program.py FORMAT."""
+
+import concurrent.futures
+import json
+import sys
+
+import coflux
+import shop
+from shop import outcome
+
+client = coflux.Client()
+
+
+def cancelled():
+    run = client.submit("shop/unplaced")
+    return run.done(), outcome(lambda: run.result(0)), run.cancel(), outcome(run.result), run.cancelled()
+
+
+def finished():
+    run = client.submit(shop.order, 2, who="Joe")
+    return run.result(), run.status, run.exception(), client.run(run.id).result(), isinstance(run, concurrent.futures.Future)
+
+
+def labelled():
+    run = client.with_labels(customer=4711).with_priority(8).submit("shop/order", 1)
+    return run.result(), type(run.logs()).__name__
+
+
+def keyed():
+    first, second = (client.with_key("python").submit("shop/order", count) for count in (5, 6))
+    return first.id == second.id, second.result()
+
+
+CALLS = {
+    "2": {
+        "local call": lambda: shop.price(2),
+        "local handle": lambda: shop.price.submit(3).result(),
+        "finished": finished,
+        "failed": lambda: client.submit("shop/fail").result(),
+        "cancelled": cancelled,
+        "key": keyed,
+        "unknown workflow": lambda: client.submit("shop/nothing"),
+        "unknown argument": lambda: client.submit("shop/order", 1, color="red"),
+        "unknown run": lambda: client.run("R222222").result(),
+    },
+    "3": {
+        "labels": labelled,
+        "costs": lambda: [type(cost).__name__ for cost in client.costs(workflow="shop/order")],
+    },
+}
+print(json.dumps({name: outcome(call) for name, call in CALLS[sys.argv[1]].items()}))
