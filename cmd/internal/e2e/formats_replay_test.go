@@ -66,9 +66,11 @@ func (f *format) replay() {
 	f.says("by phone", "runs", "inspect", f.runs["broken value"], "-o", "json")
 
 	effects := f.effects()
-	// Cache(code=True) hashes bytecode, which differs between versions of Python.
+	// Bytecode, which Cache(code=True) hashes, and the pickle of a Path depend on the Python version.
 	if stdoutOf("python3", "-c", "import sys; print(sys.implementation.cache_tag, end='')") != f.runs["python"] {
-		delete(effects, "cached code 1")
+		for _, effect := range []string{"cached code 1", "cached path", "argument path"} {
+			delete(effects, effect)
+		}
 	}
 	for _, effect := range slices.Sorted(maps.Keys(effects)) {
 		if effects[effect] > 1 {
