@@ -2,12 +2,14 @@ package e2e
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -94,6 +96,7 @@ type format struct {
 
 func openFormat(t *testing.T, number int, archive string) *format {
 	t.Helper()
+	lockFormat(t, number)
 	f := &format{mesh: newMesh(t), number: number}
 	here, err := filepath.Abs(filepath.Join("testdata", "formats"))
 	if err != nil {
@@ -125,6 +128,20 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	f.asked = f.add(f.flags...)
 	f.until("manifests inspect", "promise")
 	return f
+}
+
+// lockFormat keeps other tests on this machine from opening the same data until the test ends. All
+// copies have the same node id, and a node that starts kills the Python processes that have its id.
+func lockFormat(t *testing.T, number int) {
+	t.Helper()
+	file, err := os.OpenFile(filepath.Join(os.TempDir(), fmt.Sprintf("coflux-format-%d-%d.lock", number, os.Getuid())), os.O_CREATE|os.O_RDONLY, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = file.Close() })
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // checked asks what the upgrade will need. Nodes on several machines had no secret in the first format.
