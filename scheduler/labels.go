@@ -4,6 +4,7 @@ import (
 	"maps"
 	"regexp"
 	"strings"
+	"sync"
 	"unicode"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -15,8 +16,11 @@ const (
 	maxLabelValue = 200 // bytes
 )
 
-// labelName is a name in any script.
-var labelName = regexp.MustCompile(`^[\pL\pN_][\pL\pM\pN_.-]{0,63}$`)
+// unicodeName matches a name in any script. It is compiled on first use: that takes milliseconds,
+// which every command would otherwise pay at startup.
+var unicodeName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[\pL\pN_][\pL\pM\pN_.-]{0,63}$`)
+})
 
 // CheckLabels says what is wrong with labels.
 func CheckLabels(labels state.Labels) error {
@@ -24,7 +28,7 @@ func CheckLabels(labels state.Labels) error {
 		return refuse(CodeBadRequest, "a run has at most %d labels, not %d", maxLabels, len(labels))
 	}
 	for name, value := range labels.Sorted() {
-		if !labelName.MatchString(name) {
+		if !unicodeName().MatchString(name) {
 			return refuse(CodeBadRequest, "%q cannot be the name of a label: it is letters, digits, _, - and dots, at most 64", name)
 		}
 		if len(value) > maxLabelValue || value != strings.TrimSpace(value) || strings.ContainsFunc(value, unicode.IsControl) {

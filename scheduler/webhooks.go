@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"bytes"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -38,8 +37,6 @@ func WebhookCreator(name string) string { return ofWebhook + name }
 // WebhookOf gives the webhook of a Creator, if it is one.
 func WebhookOf(creator string) (name string, ok bool) { return strings.CutPrefix(creator, ofWebhook) }
 
-var webhookName = regexp.MustCompile(`^[\pL\pN_][\pL\pM\pN_.-]{0,63}$`)
-
 // AddWebhook gives a workflow an address. The answer has the Webhook.
 type AddWebhook struct {
 	// RequestID is a ULID: a repeat with the same one changes nothing. May be empty.
@@ -52,7 +49,7 @@ type AddWebhook struct {
 
 func (r *AddWebhook) decide(d *decision) (Answer, error) {
 	return d.changeWebhook(r.RequestID, r.Workspace, r.Name, func(old *state.Webhook) (*state.Webhook, error) {
-		if !webhookName.MatchString(r.Name) {
+		if !unicodeName().MatchString(r.Name) {
 			return nil, refuse(CodeBadRequest, "%q cannot be the name of a webhook: it is letters, digits, _, - and dots, at most 64", r.Name)
 		}
 		if old != nil {
