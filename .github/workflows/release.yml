@@ -17,16 +17,16 @@ defaults:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0} # the tests of upgrades and speed build older commits
       - uses: actions/setup-go@v6
         with: {go-version: "1.26.x"}
-      - name: What every change has to pass
+      - name: All checks, whether or not their inputs have changed
         run: |
           sudo git config --system --add safe.directory '*'
-          sudo env PATH="$PATH" .ci/run
+          sudo env PATH="$PATH" .ci/run --release
 
   build:
     runs-on: ubuntu-24.04
@@ -54,7 +54,7 @@ jobs:
       - uses: actions/download-artifact@v5
         with: {name: dist, path: dist}
       - name: The wheel, the install script and the container file
-        run: sudo .ci/packages dist
+        run: sudo .ci/packages dist || [ $? = 77 ] # parts that this runner cannot run
       - name: The .deb
         run: |
           sudo dpkg -i dist/*_"$(dpkg --print-architecture)".deb

@@ -15,10 +15,13 @@ import (
 	"github.com/coder/websocket/wsjson"
 )
 
-// chromium finds the browser; COFLUX_BROWSER names one that must be there.
+// chromium returns the path of the browser. COFLUX_BROWSER names one that must exist, or is "none" to
+// skip the rest of each test that needs one. .ci/browser runs the tests that call this or openTab.
 func chromium(t *testing.T) string {
 	t.Helper()
-	if named := os.Getenv("COFLUX_BROWSER"); named != "" {
+	if named := os.Getenv("COFLUX_BROWSER"); named == "none" {
+		t.Skip("COFLUX_BROWSER is none")
+	} else if named != "" {
 		return named
 	}
 	path, err := exec.LookPath("chromium")

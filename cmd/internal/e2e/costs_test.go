@@ -54,7 +54,6 @@ print([(c.name, c.attempts) for c in client.run(sys.argv[2]).costs() if c.memory
 func TestCosts(t *testing.T) {
 	slow(t)
 	t.Parallel()
-	chromium(t)
 	m := newMesh(t)
 	m.write("costly.py", costly)
 	n := m.add("--repo", "costly", "--resource", "memory=500M", "--concurrency", "8")

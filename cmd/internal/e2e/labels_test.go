@@ -24,7 +24,6 @@ def invoice(number):
 func TestLabels(t *testing.T) {
 	slow(t)
 	t.Parallel()
-	chromium(t)
 	m := newMesh(t)
 	m.write("labelled.py", labelled)
 	n := m.add("--repo", "labelled")

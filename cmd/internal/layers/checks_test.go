@@ -1,0 +1,84 @@
+package layers
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// scratchRepository returns a function that runs shell commands in a new Git repository. The
+// repository has this one's CI scripts, a file src/a, and a check "demo" that depends on src.
+func scratchRepository(t *testing.T) func(script string) string {
+	t.Helper()
+	for _, program := range []string{"git", "bash"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(err)
+		}
+	}
+	dir := t.TempDir()
+	if err := os.CopyFS(filepath.Join(dir, "repo", ".ci"), os.DirFS("../../../.ci")); err != nil {
+		t.Fatal(err)
+	}
+	sh := func(script string) string {
+		cmd := exec.Command("bash", "-c", script+`; echo "status $?"`)
+		cmd.Dir = filepath.Join(dir, "repo")
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir}
+		out, _ := cmd.CombinedOutput()
+		return string(out)
+	}
+	if out := sh(`git config --global user.name test && git config --global user.email test@example.com &&
+		git init -q && mkdir src && touch src/a && echo 'demo never src' >.ci/checks &&
+		printf '#!/bin/sh\nexit ${STATUS:-0}\n' >.ci/demo && chmod +x .ci/demo .ci/if-changed &&
+		git add . && git commit -qm first`); out != "status 0\n" {
+		t.Fatal(out)
+	}
+	return sh
+}
+
+// A check is due until it has really passed on committed inputs, and again when one of them changes.
+func TestChecksRunWhenInputsChange(t *testing.T) {
+	t.Parallel()
+	sh := scratchRepository(t)
+	for _, step := range []struct{ script, want, status string }{
+		{"STATUS=1 .ci/if-changed", "FAILED", "1"},
+		{"STATUS=77 .ci/if-changed", "SKIPPED", "0"},
+		{".ci/if-changed --list", "due, no commit", "0"},
+		{".ci/if-changed", "recorded in .ci/checks", "0"},
+		{"touch other; git add .; git commit -qm other; STATUS=1 .ci/if-changed", "not due", "0"},
+		{"STATUS=1 .ci/if-changed --all", "FAILED", "1"},
+		{"touch src/b; .ci/if-changed", "not recorded", "0"},
+		{"git add .; git commit -qm new; .ci/if-changed --list", "such as src/b", "0"},
+		{".ci/if-changed; echo >>.ci/demo; .ci/if-changed --list", "such as .ci/demo", "0"},
+		{"git checkout -q .ci/demo; git mv src/a moved; .ci/if-changed --list", "such as src/a", "0"},
+		{"git mv src lib; .ci/if-changed", "no file matches src", "1"},
+	} {
+		if out := sh(step.script); !strings.Contains(out, step.want) || !strings.HasSuffix(out, "status "+step.status+"\n") {
+			t.Fatalf("%s:\n%swant %q and status %s", step.script, out, step.want, step.status)
+		}
+	}
+}
+
+// CI retries a failed test once and logs it, but never retries a data race, a panic or a build error.
+func TestRetriesHideNoFailure(t *testing.T) {
+	t.Parallel()
+	sh := scratchRepository(t)
+	const failed = `--- FAIL: TestA (1s)\nFAIL\texample/a\t1s\n`
+	for _, c := range []struct{ name, first, secondStatus, want string }{
+		{"flaky", failed, "0", "retry: -count=1 -run ^(TestA)$ example/a\nlogged: TestA\nstatus 0"},
+		{"broken", failed, "1", "logged: TestA\nstatus 1"},
+		{"TestMain", failed + `FAIL\texample/b\t1s\n`, "0", "retry: -count=1 example/b\nlogged: TestA example/b\nstatus 0"},
+		{"many", strings.Repeat(`--- FAIL: TestB (1s)\n`, 3) + failed, "0", "more than three"},
+		{"race", `WARNING: DATA RACE\n` + failed, "0", "logged: \nstatus 1"},
+		{"panic", `panic: boom\n` + failed, "0", "logged: \nstatus 1"},
+		{"build", `FAIL\texample/a [build failed]\n`, "0", "logged: \nstatus 1"},
+	} {
+		out := sh(`(set -o pipefail; . .ci/lib.sh
+			go() { [ "$2" = ./... ] && { printf -- '` + c.first + `'; return 1; }; echo "retry: ${*:2}"; return ` + c.secondStatus + `; }
+			go_test -- ./...; status=$?; echo "logged: $(retried | paste -sd ' ')"; exit $status)`)
+		if !strings.Contains(out, c.want) {
+			t.Errorf("%s:\n%swant %q", c.name, out, c.want)
+		}
+	}
+}
