@@ -1,6 +1,8 @@
 package pyexec
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -18,12 +20,8 @@ func leasesEndOneByOne(t *testing.T, way func(*Config)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			e := newEngine(t, way)
-			long, short := e.start(Job{Target: "sleep", Arguments: values(t, 1)}), e.start(Job{Target: "sleep", Arguments: values(t, 600)})
-			for _, h := range []*testHost{long, short} {
-				for h.pid(e.pool) == 0 {
-					time.Sleep(time.Millisecond)
-				}
-			}
+			long, release := e.hold(t)
+			short, _ := e.hold(t)
 			e.pool.Extend(long.id, time.Hour)
 			e.pool.AliveUntil(supervisor.Boottime() + int64(50*time.Millisecond))
 			expire(e, short)
@@ -36,6 +34,7 @@ func leasesEndOneByOne(t *testing.T, way func(*Config)) {
 			if h := e.run("echo", 1); h.ends() != "lost" {
 				t.Errorf("one that begins without contact ended as %q", h.ends())
 			}
+			release()
 			if long.wait(t).ends() != "terminated null" {
 				t.Errorf("the long one ended as %q", long.ends())
 			}
@@ -44,6 +43,20 @@ func leasesEndOneByOne(t *testing.T, way func(*Config)) {
 				t.Errorf("with contact again: %s", h.ends())
 			}
 		})
+	}
+}
+
+// hold starts an execution and waits until its function runs. It returns when release is called.
+func (e *engine) hold(t *testing.T) (h *testHost, release func()) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "running")
+	h = e.start(Job{Target: "hold", Arguments: values(t, file)})
+	for end := time.Now().Add(30 * time.Second); ; time.Sleep(time.Millisecond) {
+		if _, err := os.Stat(file); err == nil {
+			return h, func() { os.Remove(file) }
+		} else if time.Now().After(end) {
+			t.Fatal("the execution did not start")
+		}
 	}
 }
 

@@ -99,6 +99,13 @@ def sleep(seconds):
 
 
 @task()
+def hold(file):
+    open(file, "w").close()
+    while os.path.exists(file):
+        time.sleep(0.01)
+
+
+@task()
 async def later(x):
     import asyncio
 
