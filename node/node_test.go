@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/clock"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/coflux-mesh/coflux/pyexec/testpython"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
 	"github.com/oklog/ulid/v2"
@@ -27,7 +28,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "6"); err != nil { // the tests wait for other processes most of the time
 		panic(err)
 	}
-	code := m.Run()
+	code := testpython.Wrap(m).Run()
 	if err := goleak.Find(); err != nil && code == 0 {
 		fmt.Fprintln(os.Stderr, err)
 		code = 1

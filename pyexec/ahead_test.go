@@ -167,6 +167,9 @@ func TestUnfitModules(t *testing.T) {
 		"memory": {"import mmap\nm = mmap.mmap(-1, 4096, mmap.MAP_PRIVATE)\n", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "thread" && name != "crash" && name != "drawn" { // one case for each outcome
+				slow(t)
+			}
 			t.Parallel()
 			said := &lines{}
 			dir := source(t, map[string]string{"bad.py": c.code + someTask, "well.py": someTask})

@@ -94,6 +94,7 @@ def version(wait):
 
 // Deployed code serves when its first executions find it imported, also while all fork servers are those of its previous version.
 func TestDeployedCodeIsImportedBeforeItServes(t *testing.T) {
+	slow(t)
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Executor, c.Modules = "fork", nil })
 	for _, name := range []string{"one", "two"} {

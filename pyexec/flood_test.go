@@ -78,12 +78,9 @@ func heapPeak() (stop func() uint64) {
 
 // Not parallel: the heap of the process is measured.
 func TestFloodsAreBounded(t *testing.T) {
+	slow(t)
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"flood"} })
-	n := 100_000
-	if os.Getenv("COFLUX_SLOW") != "" {
-		n = 300_000
-	}
-	const size = 50 << 20
+	const n, size = 300_000, 50 << 20
 	for _, c := range []struct {
 		name, target string
 		args         []any

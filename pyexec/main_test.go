@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/coflux-mesh/coflux/pyexec/testpython"
 	"github.com/hashicorp/go-hclog"
 	"go.uber.org/goleak"
 )
@@ -29,7 +30,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "6"); err != nil { // the tests wait for other processes most of the time
 		panic(err)
 	}
-	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
+	goleak.VerifyTestMain(testpython.Wrap(m), goleak.Cleanup(func(code int) {
 		if b, err := base(); err == nil {
 			os.RemoveAll(filepath.Dir(b.sdk))
 		}
@@ -37,8 +38,8 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// prepared is what every engine needs and what takes longer than most tests: the interpreter itself, where python3 is a script
-// that looks for one, and the embedded package, unpacked and compiled.
+// prepared is what every engine needs and what takes longer than most tests: the path of the
+// interpreter, and the embedded package, unpacked and compiled.
 type prepared struct{ python, sdk string }
 
 // base prepares them once. TestPackage and others that are about the search and the package do without.
@@ -91,6 +92,14 @@ func eachWay(t *testing.T, test func(*testing.T, func(*Config))) {
 			t.Parallel()
 			test(t, func(c *Config) { c.Executor = way })
 		})
+	}
+}
+
+// slow skips a test that takes seconds of CPU time, unless COFLUX_SLOW is set.
+func slow(t *testing.T) {
+	t.Helper()
+	if os.Getenv("COFLUX_SLOW") == "" {
+		t.Skip("slow: runs with COFLUX_SLOW=1")
 	}
 }
 

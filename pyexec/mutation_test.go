@@ -20,7 +20,11 @@ func TestMutationsCompile(t *testing.T) {
 	mutationSuite.CheckTypes(t)
 }
 
-var mutationSuite = planted.Suite{Packages: []string{"./pyexec", "./pyexec/supervisor"}, Bugs: mutations}
+var mutationSuite = planted.Suite{
+	Packages: []string{"./pyexec", "./pyexec/supervisor"},
+	Env:      []string{"COFLUX_SLOW=1"}, // some bugs are only caught by the slow cases of a test
+	Bugs:     mutations,
+}
 
 // mutations are the planted bugs, by the tests that are named.
 var mutations = []planted.Bug{

@@ -12,27 +12,18 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// TestPackage runs the Python package's own tests. COFLUX_TEST_PYTHONS names the interpreters, default the one found.
+// TestPackage runs the Python package's own tests. COFLUX_TEST_PYTHON selects the interpreter.
 func TestPackage(t *testing.T) {
 	t.Parallel()
-	found, _, err := interpreter.Choose(exec.CommandContext, "", nil)
+	b, err := base()
 	if err != nil {
 		t.Fatal(err)
 	}
-	pythons := strings.Fields(os.Getenv("COFLUX_TEST_PYTHONS"))
-	if len(pythons) == 0 {
-		pythons = []string{found.Executable}
-	}
-	for _, python := range pythons {
-		t.Run(python, func(t *testing.T) {
-			t.Parallel()
-			cmd := exec.Command(python, "-W", "error", "-m", "unittest", "discover", "-s", "sdk/tests", "-t", "sdk/tests")
-			cmd.Env = append(os.Environ(), "PYTHONPATH=sdk", "PYTHONDONTWRITEBYTECODE=1")
-			out, err := cmd.CombinedOutput()
-			if err != nil || !bytes.Contains(out, []byte("\nOK")) || bytes.Contains(out, []byte("Ran 0 tests")) {
-				t.Errorf("%v\n%s", err, out)
-			}
-		})
+	cmd := exec.Command(b.python, "-W", "error", "-m", "unittest", "discover", "-s", "sdk/tests", "-t", "sdk/tests")
+	cmd.Env = append(os.Environ(), "PYTHONPATH="+b.sdk, "PYTHONDONTWRITEBYTECODE=1")
+	out, err := cmd.CombinedOutput()
+	if err != nil || !bytes.Contains(out, []byte("\nOK")) || bytes.Contains(out, []byte("Ran 0 tests")) {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
 

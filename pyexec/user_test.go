@@ -26,6 +26,7 @@ func TestOtherUser(t *testing.T) {
 			t.Skip("only root can run something as another user")
 		}
 		t.Run("service", func(t *testing.T) {
+			slow(t)
 			t.Parallel()
 			cmd := exec.Command("/proc/self/exe", "-test.run=^TestOtherUser$", "-test.v")
 			cmd.Env = append(os.Environ(), asServiceEnv+"=1", "HOME=/")
@@ -41,6 +42,9 @@ func TestOtherUser(t *testing.T) {
 	}
 	for _, way := range []string{ahead, "fork", "spawn"} {
 		t.Run(way, func(t *testing.T) {
+			if way != ahead {
+				slow(t)
+			}
 			t.Parallel()
 			otherUser(t, way)
 		})

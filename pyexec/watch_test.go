@@ -34,6 +34,9 @@ func TestWaysToSave(t *testing.T) {
 	t.Parallel()
 	for name, watcher := range watchers {
 		t.Run(name, func(t *testing.T) {
+			if name != "told" {
+				slow(t)
+			}
 			t.Parallel()
 			r := newWatching(t, watcher, []string{"m", "p"}, map[string]string{"m.py": constant("0"), "p/__init__.py": ""})
 			file := filepath.Join(r.dir, "m.py")

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/coflux-mesh/coflux/pyexec/testpython"
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
@@ -15,7 +16,7 @@ func TestMain(m *testing.M) {
 	if supervisor.Main() {
 		return
 	}
-	testscript.Main(m, map[string]func(){"coflux-node": main})
+	testscript.Main(testpython.Wrap(m), map[string]func(){"coflux-node": main})
 }
 
 func TestScripts(t *testing.T) {

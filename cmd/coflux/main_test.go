@@ -22,6 +22,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/coflux-mesh/coflux/pyexec/testpython"
 )
 
 var update = flag.Bool("update", false, "rewrite the expected outputs in the scripts")
@@ -31,22 +32,13 @@ func TestMain(m *testing.M) {
 		return
 	}
 	if filepath.Base(os.Args[0]) != "coflux" { // the tests, not a command of a script
-		realPython()
 		time.Local = time.UTC // what is printed does not depend on the machine
 		// The tests wait for other processes most of the time.
 		if err := flag.Set("test.parallel", "6"); err != nil {
 			panic(err)
 		}
 	}
-	testscript.Main(m, map[string]func(){"coflux": main})
-}
-
-// realPython puts the interpreter itself first on PATH, where python3 is a script that looks for it: that takes longer than
-// most of the tests.
-func realPython() {
-	if out, err := exec.Command("python3", "-c", "import os, sys; print(os.path.dirname(sys.executable))").Output(); err == nil {
-		os.Setenv("PATH", strings.TrimSpace(string(out))+string(os.PathListSeparator)+os.Getenv("PATH"))
-	}
+	testscript.Main(testpython.Wrap(m), map[string]func(){"coflux": main})
 }
 
 // TestScripts runs the command line against a fake node.
@@ -62,7 +54,7 @@ func TestScripts(t *testing.T) {
 			env.Values[key{}] = n
 			// The spec promises that nothing but PATH is needed.
 			env.Vars = []string{"PATH=" + env.Getenv("PATH"), "WORK=" + env.WorkDir, "COFLUX_HOST=" + n.Listener.Addr().String(),
-				"GORACE=atexit_sleep_ms=0", "TZ=UTC"}
+				"GORACE=atexit_sleep_ms=0", "GOGC=400", "TZ=UTC"}
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){

@@ -31,7 +31,7 @@ func TestSimNemesis(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { nemesisRun(t, seed, t.Logf) })
 		return
 	}
-	seeds := uint64(20)
+	seeds := uint64(10)
 	if os.Getenv("COFLUX_SLOW") != "" {
 		seeds = 100
 	}
@@ -43,7 +43,7 @@ func TestSimNemesis(t *testing.T) {
 			for seed := next.Add(1); seed <= seeds && !t.Failed(); seed = next.Add(1) {
 				synctest.Test(t, func(t *testing.T) { nemesisRun(t, seed, func(string, ...any) {}) })
 				if t.Failed() {
-					t.Errorf("seed %d; replay: COFLUX_SIM_SEED=%d go test ./node -run TestSimNemesis -v", seed, seed)
+					t.Errorf("seed %d; replay: COFLUX_SIM_SEED=%d go test ./node/simulation -run TestSimNemesis -v", seed, seed)
 				}
 			}
 		})

@@ -23,7 +23,7 @@ import (
 // run, and each successful run of a file exactly one follower. Seeds as in TestSimNemesis.
 func TestSimTriggers(t *testing.T) {
 	t.Parallel()
-	first, last := uint64(1), uint64(6)
+	first, last := uint64(1), uint64(3)
 	if os.Getenv("COFLUX_SLOW") != "" {
 		last = 30
 	}

@@ -7,10 +7,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/pyexec/testpython"
 	"go.uber.org/goleak"
 )
 
@@ -24,11 +24,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	go launcher()
-	err := realPython()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
+	var err error
 	if bin, err = os.MkdirTemp("", "coflux-e2e-bin-"); err == nil {
 		err = build(bin)
 	}
@@ -37,7 +33,7 @@ func TestMain(m *testing.M) {
 		_ = os.RemoveAll(bin)
 		os.Exit(1)
 	}
-	code := m.Run()
+	code := testpython.Wrap(m).Run()
 	close(launches)
 	removeBridges()
 	_ = os.RemoveAll(bin)
@@ -46,16 +42,6 @@ func TestMain(m *testing.M) {
 		code = 1
 	}
 	os.Exit(code)
-}
-
-// realPython puts the interpreter itself first on PATH, where python3 is a script that looks for it: it would take longer
-// than a node takes to start.
-func realPython() error {
-	out, err := exec.Command("python3", "-c", "import os, sys; print(os.path.dirname(sys.executable))").Output()
-	if err != nil {
-		return fmt.Errorf("python3: %w", err)
-	}
-	return os.Setenv("PATH", strings.TrimSpace(string(out))+string(os.PathListSeparator)+os.Getenv("PATH"))
 }
 
 // build makes the programs, once for all tests.

@@ -159,6 +159,8 @@ var may = map[string][]string{
 	"pyexec/interpreter": {"pyexec/sdk"},
 	// The package for Python.
 	"pyexec/sdk": nil,
+	// For tests.
+	"pyexec/testpython": nil,
 
 	// Tests that play histories against the scheduler.
 	"scheduler/simulation": nil,

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/daemon"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/coflux-mesh/coflux/pyexec/testpython"
 )
 
 // TestMain lets this test binary be a node: meshes run the program that starts them.
@@ -25,7 +26,7 @@ func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "coflux" {
 		os.Exit(daemon.Main("coflux node", os.Args[2:], os.LookupEnv, os.Stdout, os.Stderr))
 	}
-	goleak.VerifyTestMain(m)
+	goleak.VerifyTestMain(testpython.Wrap(m))
 }
 
 func module(t *testing.T, text string) string {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -11,6 +12,9 @@ import (
 
 // The sample has what its description promises.
 func TestSampleIsLively(t *testing.T) {
+	if os.Getenv("COFLUX_SLOW") == "" {
+		t.Skip("slow: runs with COFLUX_SLOW=1")
+	}
 	t.Parallel()
 	m, err := open(t.Context(), t.TempDir(), time.Date(2026, 12, 24, 19, 0, 0, 0, time.UTC))
 	if err != nil {
