@@ -144,6 +144,10 @@ func newFakeNode() *fakeNode {
 	mux.HandleFunc("GET /topics/workspaces/{w}/workflows/{module}/{target}", n.workflow)
 	mux.HandleFunc("GET /topics/workspaces/{w}/runs/{run}", n.run)
 	mux.HandleFunc("GET /api/runs", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("search") { // as a build that cannot search
+			refuse(w, 409, `{"error":"version_mismatch","message":"the client speaks another version"}`)
+			return
+		}
 		doc := fakeRunList
 		if r.URL.Query().Get("status") != "" {
 			doc = fakeSelection
@@ -174,6 +178,7 @@ func newFakeNode() *fakeNode {
 			page = `{"logs":[` + fakeLogs[strings.LastIndex(fakeLogs, ` {"executionId"`):]
 		}
 		if r.URL.Query().Get("last") == "1" {
+			w.Header().Set("Coflux-Checks-Fields", "true")
 			page = `{"logs":[` + strings.Replace(fakeLogs[strings.LastIndex(fakeLogs, ` {"executionId"`):], `"cursor"`, `"earlier":"e","more":true,"later"`, 1)
 		}
 		if r.URL.Query().Get("after") != "" { // there is one page

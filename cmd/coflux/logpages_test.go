@@ -13,6 +13,7 @@ func TestALogWithoutSomeNodes(t *testing.T) {
 	fake := newFakeNode()
 	defer fake.Close()
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Coflux-Checks-Fields", "true")
 		if r.URL.Path != "/logs" {
 			fake.Config.Handler.ServeHTTP(w, r)
 			return

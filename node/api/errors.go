@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"syscall"
 
+	"github.com/coflux-mesh/coflux/node/api/compat"
 	"github.com/coflux-mesh/coflux/node/blob"
 	"github.com/coflux-mesh/coflux/node/bundle"
 	"github.com/coflux-mesh/coflux/node/environment"
@@ -106,6 +107,11 @@ func Behind(disk error) *Error {
 		return &Error{Code: CodeBehind, Message: "this node is behind the others, because " + disk.Error(), Hint: "free some space there; until then ask another node"}
 	}
 	return &Error{Code: CodeBehind, Message: "this node is behind the others and still catches up", Hint: "ask another node, or try again in a moment"}
+}
+
+// upgradeNeeded refuses a request with fields that a node does not support.
+func upgradeNeeded(node string, cause *compat.Error) *Error {
+	return &Error{Code: scheduler.CodeUpgradeNeeded, Message: cause.Message(node), Hint: compat.Hint, Details: cause.Details()}
 }
 
 func notFound(what, id string) *Error {

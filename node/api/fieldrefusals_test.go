@@ -188,6 +188,9 @@ var nestedExamples = things{
 	"days[0].date":   "2027-12-24",
 	"import.days":    []any{object{"date": "2027-12-24"}},
 	"each.values":    []any{1},
+	"schedule.cron":  "@daily",
+	"trigger.kind":   "function",
+	"trigger.every":  60_000,
 }
 
 // replaces maps a field to the field of the valid request that it cannot be combined with.

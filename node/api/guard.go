@@ -11,12 +11,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/api/compat"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 const (
 	// APIVersion is the generation of the interface, fullVersion the same as clients of it expect to read it.
-	APIVersion  = "0.11"
+	APIVersion  = compat.APIVersion
 	fullVersion = "0.11.0"
 )
 
@@ -55,8 +56,13 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 			// Taken back when the body is there: a read deadline that passes later ends the request's context.
 			_ = control.SetReadDeadline(time.Now().Add(bodyTime))
 		}
+		unsupported := compat.Added.Check(h, r)
 		if err := s.admit(r, origins, s.shareHeaders(h, r)); err != nil {
 			s.refuse(w, r, err)
+			return
+		}
+		if unsupported != nil {
+			s.refuse(w, r, upgradeNeeded("this node", unsupported))
 			return
 		}
 		if r.Method == http.MethodOptions {
@@ -106,7 +112,7 @@ func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, tru
 		return &Error{Code: CodeForbiddenOrigin, Message: "a web page of another origin must not ask anything of this node",
 			Hint: "start the node with --allow-origin if that page is yours"}
 	}
-	asked := r.Header.Get("X-API-Version")
+	asked := compat.Version(r)
 	if asked != "" && asked != APIVersion && strings.HasPrefix(r.URL.Path, "/api/") {
 		return &Error{Code: CodeVersionMismatch,
 			Message: fmt.Sprintf("the client speaks version %.40q of the interface, this node speaks %s", asked, APIVersion),

@@ -41,8 +41,9 @@ type fakeNodes struct {
 	doc     client.Nodes
 	unready string
 	audit   *audit.Log
-	leader  *Server // nil if it cannot be reached
-	passed  string  // the node that a request was passed on to
+	leader  *Server      // nil if it cannot be reached
+	older   http.Handler // if set, it answers in place of leader
+	passed  string       // the node that a request was passed on to
 }
 
 func (n *fakeNodes) List(context.Context) client.Nodes {
@@ -67,18 +68,21 @@ func (n *fakeNodes) AuditLog(_ context.Context, q audit.Query) ([]audit.Entry, [
 
 func (n *fakeNodes) PassOn(w http.ResponseWriter, r *http.Request, node string) error {
 	n.passed = node
+	if n.older != nil {
+		return PassTo("leader", leaderTransport{n.older}, w, r)
+	}
 	if n.leader == nil {
 		return errors.New("not reached")
 	}
-	return PassTo("leader", leaderTransport{n.leader}, w, r)
+	return PassTo("leader", leaderTransport{n.leader.Handler()}, w, r)
 }
 
 // leaderTransport calls the leader as its peer port does.
-type leaderTransport struct{ leader *Server }
+type leaderTransport struct{ leader http.Handler }
 
 func (t leaderTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r.Host = "localhost"
 	rep := httptest.NewRecorder()
-	t.leader.Handler().ServeHTTP(rep, Forwarded(r))
+	t.leader.ServeHTTP(rep, Forwarded(r))
 	return rep.Result(), nil
 }

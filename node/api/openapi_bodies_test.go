@@ -100,18 +100,21 @@ type (
 	updateScheduleBody struct {
 		Arguments      []givenArgument          `json:"arguments,omitempty"`      // by position
 		NamedArguments map[string]givenArgument `json:"namedArguments,omitempty"` // by name; needs arguments, too, which may be empty
-		Requires       map[string]tagValues     `json:"requires,omitempty"`       // tags that the node has to provide
-		Cron           string                   `json:"cron,omitempty"`           // five fields, @daily and the like, or words such as "last working day at 18:00"
-		Every          int64                    `json:"every,omitempty"`          // ms, counted from 1970-01-01 00:00 UTC
-		Timezone       string                   `json:"timezone,omitempty"`       // for example Europe/Berlin; UTC if it was never given
-		Calendar       string                   `json:"calendar,omitempty"`       // on whose working days it runs; an empty text for none
-		FreeDay        string                   `json:"freeDay,omitempty"`        // what becomes of a due time on a free day: skip, before or after
-		Overlap        string                   `json:"overlap,omitempty"`        // if the run before is not over: skip, queue, cancel or allow
-		CatchUp        json.RawMessage          `json:"catchUp,omitempty"`        // "all", or how old the latest missed time may be to be made up for, ms
-		Jitter         int64                    `json:"jitter,omitempty"`         // ms
-		Priority       int                      `json:"priority,omitempty"`       // of its runs, 0 to 9; as the workflow says if it was never given
-		Labels         map[string]string        `json:"labels,omitempty"`         // of its runs
+		scheduleTerms
 		scheduleBody
+	}
+	scheduleTerms struct {
+		Requires map[string]tagValues `json:"requires,omitempty"` // tags that the node has to provide
+		Cron     string               `json:"cron,omitempty"`     // five fields, @daily and the like, or words such as "last working day at 18:00"
+		Every    int64                `json:"every,omitempty"`    // ms, counted from 1970-01-01 00:00 UTC
+		Timezone string               `json:"timezone,omitempty"` // for example Europe/Berlin; UTC if it was never given
+		Calendar string               `json:"calendar,omitempty"` // on whose working days it runs; an empty text for none
+		FreeDay  string               `json:"freeDay,omitempty"`  // what becomes of a due time on a free day: skip, before or after
+		Overlap  string               `json:"overlap,omitempty"`  // if the run before is not over: skip, queue, cancel or allow
+		CatchUp  json.RawMessage      `json:"catchUp,omitempty"`  // "all", or how old the latest missed time may be to be made up for, ms
+		Jitter   int64                `json:"jitter,omitempty"`   // ms
+		Priority int                  `json:"priority,omitempty"` // of its runs, 0 to 9; as the workflow says if it was never given
+		Labels   map[string]string    `json:"labels,omitempty"`   // of its runs
 	}
 	awaitRunsBody struct {
 		WorkspaceID string   `json:"workspaceId"`
@@ -145,9 +148,16 @@ type (
 		Delay       int64                 `json:"delay"`                 // start after so many ms
 		Instruction string                `json:"instruction,omitempty"` // what people should know who start it, at most 5000 characters
 		Limits      *givenLimits          `json:"limits,omitempty"`      // what each process of an execution may use
-		Schedule    json.RawMessage       `json:"schedule,omitempty"`    // when it starts by itself: cron or every, timezone, calendar, freeDay, overlap, catchUp, jitter
-		Watch       json.RawMessage       `json:"watch,omitempty"`       // lateAfter and deadline, milliseconds, and onFailure, a workflow as module/name
+		Share       []string              `json:"share,omitempty"`       // the groups that may start it at the desk
+		Schedule    *scheduleTerms        `json:"schedule,omitempty"`    // starts it at fixed times
+		Trigger     *client.Source        `json:"trigger,omitempty"`     // starts it on events
+		Watch       *registeredWatch      `json:"watch,omitempty"`       // what alerts check
 		givenOptions
+	}
+	registeredWatch struct {
+		LateAfter int64  `json:"lateAfter,omitempty"` // ms after its due time by which a run must have started
+		Deadline  int64  `json:"deadline,omitempty"`  // ms after its due time by which a run must have finished
+		OnFailure string `json:"onFailure,omitempty"` // the workflow to start when a run fails, as module/name
 	}
 	registeredParameter struct {
 		Name       string          `json:"name"`
@@ -547,7 +557,13 @@ type deskRunBody struct {
 type deskFileQuery struct {
 	Link  string `json:"link,omitempty"` // what open_link has answered, in a browser; all requests of the desk take it
 	RunID string `json:"runId"`
-	Key   string `json:"key"` // as the document of the run has it
+	Key   string `json:"key"`           // as the document of the run has it
+	PDF   string `json:"pdf,omitempty"` // if present, the file is sent as a PDF for the browser to display
+	blobQuery
+}
+
+type blobQuery struct {
+	Page string `json:"page,omitempty"` // if present, the content is sent as a sandboxed HTML page
 }
 
 type deskMailBody struct {

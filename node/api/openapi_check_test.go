@@ -7,12 +7,16 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
+
+// commonParameters apply to many routes, whether or not the description of each repeats them.
+var commonParameters = []string{"project", "consistency", "link"}
 
 // checkDescribed holds a request that was answered, and its reply, against the OpenAPI document. All requests of ask come by here.
 func checkDescribed(t testing.TB, r *http.Request, body string, w *httptest.ResponseRecorder) {
@@ -31,6 +35,12 @@ func checkDescribed(t testing.TB, r *http.Request, body string, w *httptest.Resp
 			fits(t, operation+"/responses/default/content/application~1json/schema", "the refusal by "+e.route, w.Body.String())
 		}
 		return
+	}
+	for name := range r.URL.Query() {
+		described := slices.ContainsFunc(fieldsOf(e.query), func(f field) bool { return f.name == name })
+		if !described && !slices.Contains(commonParameters, name) {
+			t.Errorf("%s accepted the parameter %q, which its row in openapi_routes_test.go does not describe", e.route, name)
+		}
 	}
 	if (e.gives == nil) != (w.Code == http.StatusNoContent) {
 		t.Errorf("%s answered with %d, which chapters in openapi_routes_test.go does not say", e.route, w.Code)

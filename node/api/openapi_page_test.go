@@ -29,6 +29,9 @@ curl 'http://localhost:7777/api/await_run?workspaceId=Wb3k&runId=RUN'  # its res
 * **Tokens**: if the mesh needs tokens, send one with each request, as ` + "`Authorization: Bearer TOKEN`" + `. The list below says which role it needs.
 * **Projects**: the header ` + "`X-Project`" + ` names the project. Without it, the node's own project is meant.
 * **Compression**: documents come compressed if the request has ` + "`Accept-Encoding: gzip`" + `, unless they are short. With curl, add ` + "`--compressed`" + `.
+* **Older nodes**: a node ignores fields and parameters that it does not know. To have a request below ` + "`/api/`" + ` refused instead, name the fields that
+  were added after its route in a header: ` + "`X-API-Version: 0.11; requires=labels.*,priority`" + `. A node that lacks one answers 409 with ` + "`upgrade_needed`" + `, and a
+  build that cannot check answers 409 with ` + "`version_mismatch`" + `. The names are in ` + "`node/api/compat/added.go`" + `. The command line and the Go and Python clients do this for you.
 * **Browsers**: pages of other origins are refused, unless the node was started with ` + "`--allow-origin`" + `.
 
 `

@@ -117,7 +117,7 @@ var chapters = []chapter{
 	}},
 	{"Files and values", []exchange{
 		{route: "GET /topics/asset/{asset}", query: readQuery{}, gives: client.Asset{}},
-		{route: "GET /blobs/{key...}", gives: content("application/octet-stream")},
+		{route: "GET /blobs/{key...}", query: blobQuery{}, gives: content("application/octet-stream")},
 		{route: "HEAD /blobs/{key...}", gives: content("")},
 		{route: "PUT /blobs/{key...}", takes: content("application/octet-stream")},
 		{route: "PUT /api/upload_file", query: uploadQuery{}, takes: content("application/octet-stream"), gives: client.File{},

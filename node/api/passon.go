@@ -1,11 +1,15 @@
 package api
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"net"
 	"net/http"
 	"net/http/httputil"
 	"strings"
+
+	"github.com/coflux-mesh/coflux/node/api/compat"
 )
 
 // passedOn marks requests that another node has passed on: they are not passed on again.
@@ -69,7 +73,11 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, cause error) err
 	if !s.NeedsToken {
 		r.Header.Set(withoutToken, "1")
 	}
-	if err := s.Nodes.PassOn(patientWriter{w, http.NewResponseController(w)}, r, asError(cause).Ask); err != nil {
+	target := asError(cause).Ask
+	if err := s.Nodes.PassOn(patientWriter{w, http.NewResponseController(w)}, r, target); err != nil {
+		if unsupported, ok := errors.AsType[*compat.Error](err); ok {
+			return upgradeNeeded("the request was forwarded to "+s.nodeName(ctx, target)+", which", unsupported)
+		}
 		s.Logger.Warn("a request could not be passed on to another node", "path", r.URL.Path, "error", err)
 		var op *net.OpError
 		reached := !errors.As(err, &op) || op.Op != "dial"
@@ -83,16 +91,28 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, cause error) err
 	return nil
 }
 
+// nodeName returns the name of the node with an id, or that of the leader for "".
+func (s *Server) nodeName(ctx context.Context, id string) string {
+	mesh := s.Nodes.List(ctx)
+	for _, n := range mesh.Nodes {
+		if n.ID == id || id == "" && n.Role == "leader" {
+			return "the node " + n.Name
+		}
+	}
+	return cmp.Or(id, "the leader")
+}
+
 // importsCode has the paths of requests for which a node imports code of users.
 var importsCode = map[string]bool{"/api/deploy": true, "/api/rollback": true}
 
 // PassTo passes a request to the node at host, and its answer back. An error says that the node was not reached, or has not answered.
+// It is a *compat.Error if the node does not support a field of the request.
 func PassTo(host string, transport http.RoundTripper, w http.ResponseWriter, r *http.Request) (err error) {
 	proxy := httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.Host = "http", host, ""
 		},
-		Transport: transport, FlushInterval: -1,
+		Transport: checkedTransport{transport}, FlushInterval: -1,
 		ModifyResponse: func(res *http.Response) error {
 			if res.Header.Get("Content-Security-Policy") != "" { // only that node knows what it sends
 				w.Header().Del("Content-Security-Policy")
@@ -106,6 +126,14 @@ func PassTo(host string, transport http.RoundTripper, w http.ResponseWriter, r *
 	}
 	proxy.ServeHTTP(w, r)
 	return err
+}
+
+// checkedTransport keeps an older node from ignoring a field of a forwarded request, whichever
+// client sent it.
+type checkedTransport struct{ next http.RoundTripper }
+
+func (t checkedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	return compat.Added.Send(t.next.RoundTrip, "", r)
 }
 
 // patientWriter is a reply that may take as long as it likes while it moves.

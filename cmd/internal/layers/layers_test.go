@@ -66,9 +66,11 @@ var may = map[string][]string{
 	// For tests.
 	"node/planted": nil,
 	// Answers HTTP requests; bundle, environment: what a client can mend.
-	"node/api": {"node/newfiles", "node/wire", "node/render", "node/webhook", "node/archive", "node/costs", "node/audit", "node/brief", "node/notify", "node/openid", "node/api/client", "scheduler", "scheduler/holidays", "consensus/state", "consensus/trust", "node/asset", "node/blob", "node/bundle", "node/environment", "node/journal", "node/schema", "node/similar", "node/visible"},
+	"node/api": {"node/newfiles", "node/wire", "node/render", "node/webhook", "node/archive", "node/costs", "node/audit", "node/brief", "node/notify", "node/openid", "node/api/client", "node/api/compat", "scheduler", "scheduler/holidays", "consensus/state", "consensus/trust", "node/asset", "node/blob", "node/bundle", "node/environment", "node/journal", "node/schema", "node/similar", "node/visible"},
 	// Speaks HTTP with a node, and defines the documents.
-	"node/api/client": {"consensus/trust"},
+	"node/api/client": {"node/api/compat", "consensus/trust"},
+	// Keeps older nodes from ignoring request fields.
+	"node/api/compat": nil,
 	// The web page.
 	"node/ui": nil,
 	// The documentation.

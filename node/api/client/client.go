@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -17,10 +18,11 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
+	"github.com/coflux-mesh/coflux/node/api/compat"
 )
 
 // APIVersion is the generation of the interface that this client speaks; a node of another one refuses it.
-const APIVersion = "0.11"
+const APIVersion = compat.APIVersion
 
 const (
 	firstBackoff = 50 * time.Millisecond
@@ -170,6 +172,7 @@ func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
 	start, reached := time.Now(), c.Mesh.wasReached()
 	var refused *Error // the last thing that the node said
 	left := 0          // how many nodes one after the other could not answer
+	undecided := false // an attempt may have been executed, although it failed
 	for attempt := 1; ; attempt++ {
 		cl.node = c.node()
 		rep, err := c.once(ctx, cl, payload)
@@ -177,7 +180,10 @@ func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
 			c.Mesh.heard()
 			return rep, nil
 		}
-		errors.As(err, &refused)
+		if errors.As(err, &refused) && undecided && refused.isUnsupported() {
+			refused.Message += "; an earlier attempt got no answer and may have been executed"
+		}
+		undecided = undecided || cl.method != http.MethodGet && outcomeUnknown(err)
 		if !isDial(err) {
 			reached = true
 		}
@@ -318,7 +324,7 @@ func (c *Client) send(ctx context.Context, cl call, payload []byte) (*http.Respo
 	if _, raw := cl.body.([]byte); cl.body != nil && !raw {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	return c.roundTrip(req)
+	return c.roundTrip(cl.node, req)
 }
 
 // identify adds the version of the interface, the project and the token.
@@ -332,14 +338,22 @@ func (c *Client) identify(h http.Header) {
 	}
 }
 
-// roundTrip sends a request one time and returns the open reply if it is a success.
-func (c *Client) roundTrip(req *http.Request) (*http.Response, error) {
+// roundTrip sends a request to the node with the given base URL, and returns the open reply if it
+// is a success. Every request goes through here, so that no node can ignore one of its fields.
+func (c *Client) roundTrip(node string, req *http.Request) (*http.Response, error) {
+	base, err := url.Parse(node)
+	if err != nil {
+		return nil, fmt.Errorf("request failed: %w", err)
+	}
 	c.identify(req.Header)
 	hc := c.HTTPClient
 	if hc == nil {
 		hc = http.DefaultClient
 	}
-	res, err := hc.Do(req)
+	res, err := compat.Added.Send(hc.Do, base.EscapedPath(), req)
+	if unsupported, ok := errors.AsType[*compat.Error](err); ok {
+		return nil, unsupportedError(base.Redacted(), unsupported)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("request failed: %w%s", err, throughProxy(hc.Transport, req))
 	}
@@ -369,6 +383,14 @@ func encodeBody(body any) ([]byte, error) {
 func isDial(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"
+}
+
+// outcomeUnknown reports whether a change may have been made although its request failed with err.
+func outcomeUnknown(err error) bool {
+	if refused, ok := errors.AsType[*Error](err); ok {
+		return refused.Code == CodeNoQuorum || refused.Status == http.StatusBadGateway || refused.Status == http.StatusGatewayTimeout
+	}
+	return !isDial(err)
 }
 
 func headerInt(h http.Header, name string) (int64, bool) {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/api/compat"
 )
 
 // Codes that a caller may want to act upon.
@@ -19,6 +22,8 @@ const (
 	CodeImporting    = "importing"
 	CodeNotSupported = "not_supported"
 	CodeUnauthorized = "unauthorized"
+	// CodeUpgradeNeeded means that a node is too old for an option of the request.
+	CodeUpgradeNeeded = "upgrade_needed"
 )
 
 // Error is a refusal by the node.
@@ -57,6 +62,17 @@ func (e *SilentError) Error() string {
 func IsCode(err error, code string) bool {
 	var e *Error
 	return errors.As(err, &e) && e.Code == code
+}
+
+// unsupportedError returns the refusal of a request with fields that a node does not support.
+func unsupportedError(node string, cause *compat.Error) *Error {
+	details, _ := json.Marshal(cause.Details()) // a map of strings cannot fail
+	return &Error{Status: http.StatusConflict, Code: CodeUpgradeNeeded, Message: cause.Message("the node at " + node), Hint: compat.Hint, Details: details}
+}
+
+// isUnsupported reports whether the request was refused because a node does not support a field.
+func (e *Error) isUnsupported() bool {
+	return e.Code == CodeUpgradeNeeded && bytes.Contains(e.Details, []byte(compat.DetailsKey))
 }
 
 func decodeError(res *http.Response, body []byte) *Error {

@@ -333,11 +333,7 @@ type RunQuery struct {
 
 // Runs lists the runs of a workspace.
 func (c *Client) Runs(ctx context.Context, workspace string, query RunQuery) (Document[RunPage], error) {
-	page, err := read[RunPage](ctx, c, "/api/runs", query.values(workspace))
-	if err == nil && query.Search != "" && !page.Value.Searched { // it lists all runs, and they may be about to be cancelled
-		err = errors.New("the node runs an older version, which cannot search for words: upgrade it, or ask another one")
-	}
-	return page, err
+	return read[RunPage](ctx, c, "/api/runs", query.values(workspace))
 }
 
 func (query RunQuery) values(workspace string) url.Values {

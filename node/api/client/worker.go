@@ -40,11 +40,12 @@ func (c *Client) PostMetrics(ctx context.Context, batch string, entries []json.R
 
 // UploadBlob stores a blob under its key, the SHA-256 of the content, as long as ctx allows. It tries once.
 func (c *Client) UploadBlob(ctx context.Context, key string, content io.Reader) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPut, c.node()+"/blobs/"+url.PathEscape(key), content)
+	node := c.node()
+	req, err := http.NewRequestWithContext(ctx, http.MethodPut, node+"/blobs/"+url.PathEscape(key), content)
 	if err != nil {
 		return fmt.Errorf("request failed: %w", err)
 	}
-	res, err := c.roundTrip(req)
+	res, err := c.roundTrip(node, req)
 	if err != nil {
 		return err
 	}
@@ -53,11 +54,12 @@ func (c *Client) UploadBlob(ctx context.Context, key string, content io.Reader) 
 
 // OpenBlob reads a blob as a stream; the caller closes it.
 func (c *Client) OpenBlob(ctx context.Context, key string) (io.ReadCloser, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.node()+"/blobs/"+url.PathEscape(key), nil)
+	node := c.node()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, node+"/blobs/"+url.PathEscape(key), nil)
 	if err != nil {
 		return nil, fmt.Errorf("request failed: %w", err)
 	}
-	res, err := c.roundTrip(req)
+	res, err := c.roundTrip(node, req)
 	if err != nil {
 		return nil, err
 	}
@@ -79,11 +81,12 @@ func (c *Client) Backup(ctx context.Context, base, baseName, without string) (io
 			q.Set(name, value)
 		}
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.node()+"/api/backup?"+q.Encode(), nil)
+	node := c.node()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, node+"/api/backup?"+q.Encode(), nil)
 	if err != nil {
 		return nil, fmt.Errorf("request failed: %w", err)
 	}
-	res, err := c.roundTrip(req)
+	res, err := c.roundTrip(node, req)
 	if err != nil {
 		return nil, err
 	}

@@ -16,8 +16,7 @@ import urllib.request
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from coflux import _json, _trust
-from coflux._version import API_VERSION
+from coflux import _compat, _json, _trust
 
 if TYPE_CHECKING:
     import ssl
@@ -61,6 +60,7 @@ class Call:
 
     def __init__(self) -> None:
         self.ended = False
+        self.connected = False
         self.connection: http.client.HTTPConnection | None = None
 
     def end(self) -> None:
@@ -123,7 +123,7 @@ class Mesh:
         self._mesh = mesh  # as the token names it (_trust.py)
         self._contexts: dict[Node, ssl.SSLContext] = {}
         self._pinned: ssl.SSLContext | None = None  # of all nodes of the mesh
-        self._headers = {"X-API-Version": API_VERSION, "Accept": "application/json", **headers}
+        self._headers = {"Accept": "application/json", **headers}
         self._patience = patience
         self._lock = threading.Lock()
         self._nodes = [*self._given, *others]
@@ -151,14 +151,22 @@ class Mesh:
         data = None if body is None else _json.dumps(body)
         patience = self._patience if patience is None else patience
         last_heard, pause, refusal = time.monotonic(), 0.05, None
+        required = _compat.required(method, path, body)
+        undecided = False  # an attempt may have been executed, although it failed
         while True:
             failures = []
             for node in list(self._nodes):
+                attempt = call or Call()
+                send = functools.partial(self._once, node, method, path, data, file, to, wait, attempt)
+                probe = functools.partial(self._probe, node, attempt)
                 try:
-                    status, reply = self._once(node, method, path, data, file, to, wait, call or Call())
+                    status, _, reply = _compat.send(send, probe, path, required)
+                except _compat.Unsupported as exc:
+                    raise Refusal(409, exc.document(str(node), undecided and method != "GET")) from None
                 except (OSError, http.client.HTTPException) as exc:
-                    if call is not None and call.ended:
+                    if attempt.ended:
                         raise Ended from None
+                    undecided = undecided or attempt.connected
                     failures.append(f"{node} ({_reason(exc)})")
                     continue
                 self._reached = True
@@ -171,6 +179,7 @@ class Mesh:
                 if status not in ELSEWHERE:
                     self._prefer(node)
                     raise refusal
+                undecided = undecided or status in (502, 504) or refusal.code == "no_quorum"
                 if wait:
                     last_heard = time.monotonic()
             if time.monotonic() - last_heard > (patience if self._reached else min(FIRST_CONTACT, patience)):
@@ -216,16 +225,20 @@ class Mesh:
                 self._pinned = made
         return self._contexts[node]
 
+    def _probe(self, node: Node, call: Call, path: str, version: str) -> _compat.Response:
+        return self._once(node, "GET", path, None, "", "", 0, call, version)
+
     def _once(
-        self, node: Node, method: str, path: str, data: bytes | None, file: str, to: str, wait: float, call: Call
-    ) -> tuple[int, bytes]:
-        headers = dict(self._headers)
+        self, node: Node, method: str, path: str, data: bytes | None, file: str, to: str, wait: float, call: Call, version: str
+    ) -> _compat.Response:
+        headers = {"X-API-Version": version, **self._headers}
         if data is not None:
             headers["Content-Type"] = "application/json"
         connection, path = _connection(node, path, headers, self._context(node))
         call.connection = connection
         try:
             connection.connect()
+            call.connected = True
             connection.sock.settimeout(wait + (FILE if file or to else REPLY))
             if call.ended:
                 raise Ended
@@ -237,12 +250,12 @@ class Mesh:
                 connection.request(method, path, data, headers)
             reply = connection.getresponse()
             if not to or reply.status != 200:
-                return reply.status, reply.read()
+                return reply.status, reply.headers, reply.read()
             with open(to, "wb") as target:
                 shutil.copyfileobj(reply, target, 1 << 20)
             if reply.length:  # which only a read of everything would tell
                 raise http.client.IncompleteRead(b"", reply.length)
-            return reply.status, b""
+            return reply.status, reply.headers, b""
         finally:
             connection.close()
 

@@ -1,0 +1,66 @@
+package client
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+)
+
+// olderNode starts a node that behaves as 4ed3e10 does, below the path /flows, until upgraded is
+// set. It counts the submissions that it executes.
+func olderNode(t *testing.T, upgraded *atomic.Bool, executed *atomic.Int32) (base string) {
+	node := httptest.NewServer(http.StripPrefix("/flows", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case !upgraded.Load() && r.Header.Get("X-API-Version") != APIVersion:
+			w.WriteHeader(http.StatusConflict)
+		case r.URL.Path == "/api/submit_workflow":
+			executed.Add(1)
+			_, _ = w.Write([]byte(`{"runId":"R1"}`))
+		default:
+			w.WriteHeader(http.StatusNotFound)
+		}
+	})))
+	t.Cleanup(node.Close)
+	return node.URL + "/flows"
+}
+
+var labeled = SubmitRequest{WorkspaceID: "W1", Module: "m", Target: "t", Options: map[string]json.RawMessage{"labels": []byte(`{"a":"b"}`)}}
+
+func TestNodeReplacedByOlderBuild(t *testing.T) {
+	var upgraded atomic.Bool
+	var executed atomic.Int32
+	c := &Client{Base: olderNode(t, &upgraded, &executed)}
+	upgraded.Store(true)
+	if _, err := c.Submit(t.Context(), labeled); err != nil {
+		t.Fatal(err)
+	}
+	upgraded.Store(false)
+	_, err := c.Submit(t.Context(), labeled)
+	refused, ok := errors.AsType[*Error](err)
+	want := "the node at " + c.Base + " runs an older version that does not support labels (--label)"
+	if !ok || refused.Code != CodeUpgradeNeeded || refused.Message != want || refused.Hint == "" || executed.Load() != 1 {
+		t.Errorf("got %v after %d submissions, want %q after 1", err, executed.Load(), want)
+	}
+}
+
+func TestFailoverToOlderNode(t *testing.T) {
+	for code, undecided := range map[string]bool{"behind": false, CodeNoQuorum: true} {
+		first := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			_, _ = w.Write([]byte(`{"error":"` + code + `"}`))
+		}))
+		t.Cleanup(first.Close)
+		var executed atomic.Int32
+		older := olderNode(t, new(atomic.Bool), &executed)
+		c := &Client{Base: first.URL, Mesh: NewMesh(first.URL, older)}
+		_, err := c.Submit(t.Context(), labeled)
+		if !IsCode(err, CodeUpgradeNeeded) || !strings.Contains(err.Error(), older) || executed.Load() != 0 ||
+			strings.Contains(err.Error(), "may have been executed") != undecided {
+			t.Errorf("after %s: got %v, and %d submissions were executed", code, err, executed.Load())
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package compat
+
+// The builds that predate this package cannot check a request. Each is recognized by a POST route
+// that the build before it lacks. There will be no more of these constants.
+const (
+	since4ed3e10  = "/api/remove_deployment"
+	since9a33083f = "/api/repair_step"
+)
+
+// Added lists every request field that is newer than its route. TestOpenAPIAddedFields fails
+// until a new field has a row, and writes the copy for the Python client. Clients send the names
+// to nodes of other versions, so a row is never renamed or removed.
+var Added = Table{
+	"POST /api/submit_workflow": {
+		{Name: "at", Flag: "--at", Probe: since4ed3e10},
+		{Name: "lease", Probe: since4ed3e10},
+		{Name: "namedArguments.*", Flag: "--arg", Probe: since4ed3e10},
+		{Name: "priority", Flag: "--priority", Probe: since4ed3e10},
+		{Name: "labels.*", Flag: "--label", Probe: since9a33083f},
+		{Name: "workspace", Ignorable: true}, // older nodes reject a request without workspaceId
+	},
+	"POST /api/rerun_step": {
+		{Name: "sameVersion", Flag: "--same-version", Probe: since4ed3e10},
+	},
+	"POST /api/register_manifests": {
+		{Name: "manifests.*.*.lease", Probe: since4ed3e10},
+		{Name: "manifests.*.*.priority", Probe: since4ed3e10},
+		{Name: "manifests.*.*.schedule", Probe: since4ed3e10},
+		{Name: "manifests.*.*.watch", Probe: since4ed3e10},
+		{Name: "manifests.*.*.schedule.calendar", Probe: since9a33083f},
+		{Name: "manifests.*.*.schedule.freeDay", Probe: since9a33083f},
+		{Name: "manifests.*.*.schedule.labels.*", Probe: since9a33083f},
+		{Name: "manifests.*.*.share", Probe: since9a33083f},
+		{Name: "manifests.*.*.trigger", Probe: since9a33083f},
+		// These two are derived from the signature; older nodes just validate less.
+		{Name: "manifests.*.*.parameters.*.optional", Ignorable: true},
+		{Name: "manifests.*.*.parameters.*.schema", Ignorable: true},
+		{Name: "worker", Ignorable: true}, // matters only for schedules, which older nodes lack
+	},
+	"POST /api/create_schedule": scheduleFields,
+	"POST /api/update_schedule": scheduleFields,
+	"GET /topics/workspaces/{workspace}/schedules": {
+		{Name: "?name", Ignorable: true}, // older nodes list all schedules
+	},
+	"POST /api/set_history": {
+		{Name: "archiveAfterMs", Flag: "--archive-after", Probe: since4ed3e10},
+	},
+	"POST /api/test_alert": {
+		{Name: "timeoutMs", Ignorable: true}, // older nodes answer at once, without an outcome
+	},
+	"GET /api/runs": {
+		{Name: "?hours", Probe: since4ed3e10},
+		{Name: "?since", Flag: "--since", Probe: since4ed3e10},
+		{Name: "?status", Flag: "--status", Probe: since4ed3e10},
+		{Name: "?until", Flag: "--until", Probe: since4ed3e10},
+		{Name: "?workflow", Flag: "--workflow", Probe: since4ed3e10},
+		{Name: "?search", Flag: "--search, --label", Probe: since9a33083f},
+	},
+	"GET /logs": {
+		{Name: "?before", Probe: since9a33083f},
+		{Name: "?last", Flag: "--tail", Probe: since9a33083f},
+		{Name: "?steps", Probe: since9a33083f},
+		{Name: "?until", Probe: since9a33083f},
+		{Name: "?cursor", Ignorable: true},   // older nodes start a reopened stream from the beginning
+		{Name: "?patience", Ignorable: true}, // older nodes finish a search or time out
+	},
+	"GET /metrics": {
+		{Name: "?cursor", Ignorable: true}, // as for logs
+	},
+	"GET /blobs/{key}": {
+		{Name: "?page", Ignorable: true}, // older nodes send the report as a download
+	},
+}
+
+var scheduleFields = []Field{
+	{Name: "calendar", Flag: "--calendar", Probe: since9a33083f},
+	{Name: "freeDay", Flag: "--free-day", Probe: since9a33083f},
+	{Name: "labels.*", Flag: "--label", Probe: since9a33083f},
+}

@@ -1,0 +1,83 @@
+package compat
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// APIVersion is the generation of the HTTP interface.
+const APIVersion = "0.11"
+
+const (
+	// versionHeader is "0.11" or "0.11; requires=NAME,NAME". Nodes that predate this package reject
+	// the second form below /api/ before they act, because it is not their version.
+	versionHeader = "X-API-Version"
+	requires      = "; requires="
+	// checksHeader is in every response of a node that understands the second form.
+	checksHeader = "Coflux-Checks-Fields"
+	// unsupportedHeader lists the required fields for which such a node has refused a request.
+	unsupportedHeader = "Coflux-Unsupported-Fields"
+)
+
+// Error reports that a node was not allowed to execute a request, or that its reply to a read was
+// discarded, because it does not support some fields.
+type Error struct{ Fields []Field }
+
+func (e *Error) Error() string { return e.Message("the node") }
+
+// Message returns the sentence for users. node is its subject, such as "the node at URL".
+func (e *Error) Message(node string) string {
+	names := make([]string, len(e.Fields))
+	for i, f := range e.Fields {
+		names[i] = f.String()
+	}
+	return node + " runs an older version that does not support " + strings.Join(names, ", ")
+}
+
+// Details returns the details of the error document.
+func (e *Error) Details() map[string]string {
+	return map[string]string{DetailsKey: join(e.Fields)}
+}
+
+// DetailsKey is the key under which [Error.Details] lists the fields, separated by commas.
+const DetailsKey = "unsupportedFields"
+
+// Hint is the remedy for an [Error].
+const Hint = "upgrade that node, use a node that is already upgraded, or leave the option out"
+
+// Version returns the API version that a request asks for, or "" if it names none.
+func Version(r *http.Request) string {
+	version, _, _ := strings.Cut(r.Header.Get(versionHeader), requires)
+	return version
+}
+
+// Check returns an error if a request requires fields that are not in the table, and sets the
+// headers of the response. A node calls it for every request before it acts.
+func (t Table) Check(response http.Header, r *http.Request) *Error {
+	response.Set(checksHeader, "true")
+	_, names, _ := strings.Cut(r.Header.Get(versionHeader), requires)
+	if names == "" {
+		return nil
+	}
+	known := t.fields(r.Method, r.URL.EscapedPath())
+	var unknown []Field
+	for name := range strings.SplitSeq(names, ",") {
+		if !slices.ContainsFunc(known, func(f Field) bool { return f.Name == name }) {
+			unknown = append(unknown, Field{Name: name})
+		}
+	}
+	if unknown == nil {
+		return nil
+	}
+	response.Set(unsupportedHeader, join(unknown))
+	return &Error{unknown}
+}
+
+func join(fields []Field) string {
+	names := make([]string, len(fields))
+	for i, f := range fields {
+		names[i] = f.Name
+	}
+	return strings.Join(names, ",")
+}

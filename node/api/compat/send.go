@@ -1,0 +1,142 @@
+package compat
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// maxAttempts bounds how often a request is sent to a load balancer until it picks a node that
+// checks requests.
+const maxAttempts = 16
+
+// Send sends a request through do, and returns an [*Error] instead of the response if the node
+// does not support a field that the request sets. prefix is the escaped path below which a proxy
+// serves the mesh. Nothing is cached, because the node behind a URL can change at any time.
+func (t Table) Send(do func(*http.Request) (*http.Response, error), prefix string, req *http.Request) (*http.Response, error) {
+	path := strings.TrimPrefix(req.URL.EscapedPath(), prefix)
+	fields := t.fields(req.Method, path)
+	if fields == nil {
+		return do(req)
+	}
+	x := exchange{do: do, prefix: prefix, req: req}
+	if req.Method == http.MethodPost && req.Body != nil { // only these bodies are JSON
+		var err error
+		x.body, err = io.ReadAll(req.Body)
+		_ = req.Body.Close()
+		if err != nil {
+			return nil, err
+		}
+	}
+	if x.fields = required(fields, req.URL.Query(), x.body); x.fields == nil {
+		return x.send(APIVersion)
+	}
+	return x.negotiate(strings.HasPrefix(path, "/api/"))
+}
+
+// exchange is a request that can be sent more than once.
+type exchange struct {
+	do     func(*http.Request) (*http.Response, error)
+	prefix string
+	req    *http.Request
+	body   []byte  // nil if the request has none, or streams it
+	fields []Field // that the node must support
+}
+
+// negotiate sends the request with its requirements, and handles a node that cannot check them.
+// Such a node rejects the request if it is below /api/. Other requests are reads, which it answers.
+func (x exchange) negotiate(belowAPI bool) (*http.Response, error) {
+	balanced := false // the URL also leads to a node that checks requests
+	for range maxAttempts {
+		res, err := x.send(APIVersion + requires + join(x.fields))
+		if err != nil {
+			return nil, err
+		}
+		if names := strings.Split(res.Header.Get(unsupportedHeader), ","); names[0] != "" {
+			discard(res)
+			return nil, &Error{slices.DeleteFunc(x.fields, func(f Field) bool { return !slices.Contains(names, f.Name) })}
+		}
+		unchecked := belowAPI && res.StatusCode == http.StatusConflict || !belowAPI && res.StatusCode == http.StatusOK
+		if checks(res) || !unchecked {
+			return res, nil
+		}
+		if balanced {
+			discard(res)
+			continue
+		}
+		missing, other, err := x.probe()
+		if err == nil && other == nil && missing == nil && !belowAPI {
+			return res, nil
+		}
+		discard(res)
+		switch {
+		case err != nil:
+			return nil, err
+		case other != nil && checks(other):
+			discard(other)
+			balanced = true
+		case other != nil:
+			return other, nil
+		case missing != nil:
+			return nil, &Error{missing}
+		default:
+			return x.send(APIVersion)
+		}
+	}
+	return nil, &Error{x.fields}
+}
+
+// probe returns the fields that a node which cannot check requests does not support. A GET of a
+// POST route needs no token, and is answered with 405 exactly if the node has the route. If a node
+// that checks requests answers instead, or a gateway fails, probe returns that response.
+func (x exchange) probe() (missing []Field, other *http.Response, err error) {
+	has := map[string]bool{"": false}
+	for _, f := range x.fields {
+		if _, known := has[f.Probe]; !known {
+			req := x.clone(APIVersion)
+			req.Method, req.Body, req.GetBody, req.ContentLength, req.TransferEncoding = http.MethodGet, nil, nil, 0, nil
+			req.URL.RawPath, req.URL.RawQuery = x.prefix+f.Probe, ""
+			if req.URL.Path, err = url.PathUnescape(req.URL.RawPath); err != nil {
+				return nil, nil, err
+			}
+			res, err := x.do(req)
+			if err != nil || checks(res) || res.StatusCode >= 500 {
+				return nil, res, err
+			}
+			discard(res)
+			has[f.Probe] = res.StatusCode == http.StatusMethodNotAllowed
+		}
+		if !has[f.Probe] {
+			missing = append(missing, f)
+		}
+	}
+	return missing, nil, nil
+}
+
+func (x exchange) send(version string) (*http.Response, error) {
+	req := x.clone(version)
+	if x.body != nil {
+		req.Body = io.NopCloser(bytes.NewReader(x.body))
+	}
+	return x.do(req)
+}
+
+func (x exchange) clone(version string) *http.Request {
+	req := x.req.Clone(x.req.Context())
+	req.Header.Set(versionHeader, version)
+	return req
+}
+
+func checks(res *http.Response) bool { return res.Header.Get(checksHeader) != "" }
+
+// discard closes a response. It reads an error to its end, so that the connection can be reused;
+// a success may be an endless event stream.
+func discard(res *http.Response) {
+	if res.StatusCode != http.StatusOK {
+		_, _ = io.CopyN(io.Discard, res.Body, 4<<10)
+	}
+	_ = res.Body.Close()
+}

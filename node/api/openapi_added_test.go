@@ -1,0 +1,210 @@
+package api
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/api/compat"
+	"github.com/coflux-mesh/coflux/node/environment"
+)
+
+const (
+	// knownFieldsFile records the request fields of each route, so that a new one is noticed.
+	knownFieldsFile = "testdata/request-fields.txt"
+	pythonTableFile = "../../pyexec/sdk/coflux/_added_fields.py"
+)
+
+// TestOpenAPIAddedFields fails if a field is added to an existing route without a row in
+// compat.Added, even with -update. It also writes the Python client's copy of that table.
+func TestOpenAPIAddedFields(t *testing.T) {
+	text, err := os.ReadFile(knownFieldsFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	known := map[string][]string{}
+	for line := range strings.Lines(string(text)) {
+		route, names, _ := strings.Cut(line, ":")
+		known[route] = strings.Fields(names)
+	}
+	current := requestFields()
+	for _, problem := range tableProblems(compat.Added, known, current) {
+		t.Error(problem)
+	}
+	if t.Failed() {
+		return
+	}
+	var list strings.Builder
+	for _, route := range slices.Sorted(maps.Keys(current)) {
+		fmt.Fprintln(&list, strings.Join(append([]string{route + ":"}, current[route]...), " "))
+	}
+	for file, want := range map[string]string{knownFieldsFile: list.String(), pythonTableFile: pythonTable(compat.Added)} {
+		if *update {
+			if err := os.WriteFile(file, []byte(want), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, _ := os.ReadFile(file); string(got) != want {
+			t.Errorf("%s is out of date: run 'go test ./node/api -run TestOpenAPI -update' and commit what it writes", file)
+		}
+	}
+}
+
+func TestTableProblems(t *testing.T) {
+	t.Parallel()
+	const submit = "POST /api/submit"
+	known := map[string][]string{submit: {"retries", "retries.limit"}, "POST /logs": nil}
+	for _, tt := range []struct {
+		name, route string
+		added       []string
+		row         compat.Field
+		want        string // in the only problem; "" for none
+	}{
+		{"new field", submit, []string{"color"}, compat.Field{}, `"color" is new`},
+		{"new parameter", submit, []string{"?color"}, compat.Field{}, `"?color" is new`},
+		{"new field with a row", submit, []string{"color"}, compat.Field{Name: "color"}, ""},
+		{"new map with a row", submit, []string{"tags"}, compat.Field{Name: "tags.*"}, ""},
+		{"new object with a row", submit, []string{"gpu", "gpu.kind"}, compat.Field{Name: "gpu"}, ""},
+		{"new field in an older object", submit, []string{"retries.jitter"}, compat.Field{Name: "retries"}, `"retries.jitter" is new`},
+		{"new route", "POST /api/other", []string{"color"}, compat.Field{}, ""},
+		{"misspelled row", submit, nil, compat.Field{Name: "retires"}, "is not a field"},
+		{"copied probe", submit, []string{"color"}, compat.Field{Name: "color", Probe: "/api/repair_step"}, "no Probe"},
+		{"write outside /api/", "POST /logs", []string{"color"}, compat.Field{Name: "color"}, "cannot be required"},
+	} {
+		table := compat.Table{}
+		if tt.row.Name != "" {
+			table[tt.route] = []compat.Field{tt.row}
+		}
+		got := tableProblems(table, known, map[string][]string{tt.route: slices.Concat(known[tt.route], tt.added)})
+		if tt.want == "" && got != nil || tt.want != "" && (len(got) != 1 || !strings.Contains(got[0], tt.want)) {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+// tableProblems compares a table with the fields that were known before and the current ones.
+func tableProblems(table compat.Table, known, current map[string][]string) (problems []string) {
+	for route, rows := range table {
+		for _, row := range rows {
+			name := strings.TrimSuffix(row.Name, ".*")
+			switch {
+			case !slices.Contains(current[route], name):
+				problems = append(problems, fmt.Sprintf("%s: %q in compat.Added is not a field of the route in the OpenAPI document", route, row.Name))
+			case row.Probe != "" && !slices.Contains(known[route], name):
+				problems = append(problems, fmt.Sprintf("%s: %q is new, so its row has no Probe", route, row.Name))
+			case !row.Ignorable && !strings.HasPrefix(route, "GET ") && !strings.Contains(route, " /api/"):
+				problems = append(problems, fmt.Sprintf("%s: %q cannot be required, because older nodes execute every change outside /api/: add a route instead", route, row.Name))
+			}
+		}
+	}
+	for route, names := range current {
+		before, exists := known[route]
+		for _, name := range names {
+			covers := func(row compat.Field) bool { // the row of a new object covers its fields
+				parent := strings.TrimSuffix(row.Name, ".*")
+				return name == parent || strings.HasPrefix(name, parent+".") && !slices.Contains(before, parent)
+			}
+			if exists && !slices.Contains(before, name) && !slices.ContainsFunc(table[route], covers) {
+				problems = append(problems, fmt.Sprintf("%s: %q is new, and older nodes would ignore it: add {Name: %[2]q} to Added in node/api/compat/added.go", route, name))
+			}
+		}
+	}
+	return problems
+}
+
+// requestFields returns the sorted query parameters and body fields of each route, named as in
+// compat.Field.
+func requestFields() map[string][]string {
+	routes := map[string][]string{}
+	for path, methods := range openAPI().document["paths"].(object) {
+		for method, operation := range methods.(object) {
+			var names []string
+			parameters, _ := operation.(object)["parameters"].([]object)
+			for _, p := range parameters {
+				if p["in"] == "query" {
+					names = append(names, "?"+p["name"].(string))
+				}
+			}
+			schema := operation.(object)
+			for _, key := range []string{"requestBody", "content", "application/json", "schema"} {
+				schema, _ = schema[key].(object)
+			}
+			routes[strings.ToUpper(method)+" "+path] = append(names, schemaFields("", schema)...)
+		}
+	}
+	// The client sends these types as they are, so their fields count even if they are not described.
+	const register, deploy = "POST /api/register_manifests", "POST /api/deploy"
+	routes[register] = append(routes[register], typeFields("manifests.*.*.", reflect.TypeFor[client.Definition]())...)
+	routes[deploy] = append(routes[deploy], typeFields("environment.", reflect.TypeFor[environment.Spec]())...)
+	for route, names := range routes {
+		slices.Sort(names)
+		routes[route] = slices.Compact(names)
+	}
+	return routes
+}
+
+func schemaFields(prefix string, schema object) (names []string) {
+	if ref, ok := schema["$ref"].(string); ok {
+		schema = openAPI().schemas.components[strings.TrimPrefix(ref, "#/components/schemas/")].(object)
+	}
+	forms, _ := schema["anyOf"].([]object)
+	for _, form := range forms {
+		names = append(names, schemaFields(prefix, form)...)
+	}
+	properties, _ := schema["properties"].(object)
+	for name, property := range properties {
+		names = append(append(names, prefix+name), schemaFields(prefix+name+".", property.(object))...)
+	}
+	for _, key := range []string{"items", "additionalProperties"} {
+		if element, ok := schema[key].(object); ok {
+			names = append(names, schemaFields(prefix+"*.", element)...)
+		}
+	}
+	return names
+}
+
+func typeFields(prefix string, t reflect.Type) (names []string) {
+	switch t.Kind() {
+	case reflect.Pointer:
+		return typeFields(prefix, t.Elem())
+	case reflect.Slice, reflect.Map:
+		return typeFields(prefix+"*.", t.Elem())
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); f.Anonymous && name == "" {
+				names = append(names, typeFields(prefix, f.Type)...)
+			} else if f.IsExported() && name != "-" {
+				names = append(append(names, prefix+name), typeFields(prefix+name+".", f.Type)...)
+			}
+		}
+	}
+	return names
+}
+
+func pythonTable(table compat.Table) string {
+	var out strings.Builder
+	out.WriteString(`"""The request fields that older nodes must not ignore, by route, each with its probe route.
+
+Generated from node/api/compat/added.go by 'go test ./node/api -run TestOpenAPI -update'. Do not edit.
+"""
+
+ADDED: dict[str, dict[str, str]] = {
+`)
+	for _, route := range slices.Sorted(maps.Keys(table)) {
+		rows := ""
+		for _, row := range table[route] {
+			if !row.Ignorable {
+				rows += fmt.Sprintf("        %q: %q,\n", row.Name, row.Probe)
+			}
+		}
+		if rows != "" {
+			fmt.Fprintf(&out, "    %q: {\n%s    },\n", route, rows)
+		}
+	}
+	return out.String() + "}\n"
+}

@@ -1,0 +1,55 @@
+"""The request fields that older nodes must not ignore, by route, each with its probe route.
+
+Generated from node/api/compat/added.go by 'go test ./node/api -run TestOpenAPI -update'. Do not edit.
+"""
+
+ADDED: dict[str, dict[str, str]] = {
+    "GET /api/runs": {
+        "?hours": "/api/remove_deployment",
+        "?since": "/api/remove_deployment",
+        "?status": "/api/remove_deployment",
+        "?until": "/api/remove_deployment",
+        "?workflow": "/api/remove_deployment",
+        "?search": "/api/repair_step",
+    },
+    "GET /logs": {
+        "?before": "/api/repair_step",
+        "?last": "/api/repair_step",
+        "?steps": "/api/repair_step",
+        "?until": "/api/repair_step",
+    },
+    "POST /api/create_schedule": {
+        "calendar": "/api/repair_step",
+        "freeDay": "/api/repair_step",
+        "labels.*": "/api/repair_step",
+    },
+    "POST /api/register_manifests": {
+        "manifests.*.*.lease": "/api/remove_deployment",
+        "manifests.*.*.priority": "/api/remove_deployment",
+        "manifests.*.*.schedule": "/api/remove_deployment",
+        "manifests.*.*.watch": "/api/remove_deployment",
+        "manifests.*.*.schedule.calendar": "/api/repair_step",
+        "manifests.*.*.schedule.freeDay": "/api/repair_step",
+        "manifests.*.*.schedule.labels.*": "/api/repair_step",
+        "manifests.*.*.share": "/api/repair_step",
+        "manifests.*.*.trigger": "/api/repair_step",
+    },
+    "POST /api/rerun_step": {
+        "sameVersion": "/api/remove_deployment",
+    },
+    "POST /api/set_history": {
+        "archiveAfterMs": "/api/remove_deployment",
+    },
+    "POST /api/submit_workflow": {
+        "at": "/api/remove_deployment",
+        "lease": "/api/remove_deployment",
+        "namedArguments.*": "/api/remove_deployment",
+        "priority": "/api/remove_deployment",
+        "labels.*": "/api/repair_step",
+    },
+    "POST /api/update_schedule": {
+        "calendar": "/api/repair_step",
+        "freeDay": "/api/repair_step",
+        "labels.*": "/api/repair_step",
+    },
+}

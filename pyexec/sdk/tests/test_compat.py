@@ -1,0 +1,106 @@
+"""The client never lets an older node ignore a field."""
+
+import http.server
+import itertools
+import json
+import threading
+import unittest
+from unittest import mock
+
+from coflux import _added_fields, _compat, _mesh
+
+SUBMIT = "/api/submit_workflow"
+LABELED = {"labels": {"a": "b"}}
+PROBES = {"5e4fd66": [], "4ed3e10": ["/api/remove_deployment"], "9a33083f": ["/api/remove_deployment", "/api/repair_step"]}
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    """A load balancer that serves a mesh below /flows, and picks the builds of its server in turn."""
+
+    def do_GET(self):
+        self.rfile.read(int(self.headers["Content-Length"] or 0))
+        build, path, status, headers = next(self.server.builds), self.path.removeprefix("/flows"), 200, {}
+        required = self.headers["X-API-Version"].partition("; requires=")[2]
+        self.server.requests += 1
+        if build == "gateway":
+            status = 502
+        elif build == "current":
+            headers[_compat.CHECKS_HEADER] = "true"
+            if unknown := [name for name in required.split(",") if "color" in name]:
+                status, headers[_compat.UNSUPPORTED_HEADER] = 409, ",".join(unknown)
+        elif required and path.startswith("/api/"):
+            status = 409
+        elif path in PROBES["9a33083f"]:
+            status = 405 if path in PROBES[build] else 404
+        if status == 200 and self.command == "POST":
+            self.server.executed.append(build)
+        self.send_response(status)
+        for name, value in headers.items():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(json.dumps(build).encode())
+
+    do_POST = do_GET
+
+    def log_message(self, *_):
+        pass
+
+
+class CompatTest(unittest.TestCase):
+    def setUp(self):
+        self.server = http.server.HTTPServer(("127.0.0.1", 0), Handler)
+        thread = threading.Thread(target=self.server.serve_forever, args=(0.01,))
+        thread.start()
+        self.addCleanup(self.server.server_close)
+        self.addCleanup(thread.join)
+        self.addCleanup(self.server.shutdown)
+        self.url = f"http://127.0.0.1:{self.server.server_port}/flows"
+        self.mesh = _mesh.Mesh([_mesh.parse(self.url)], {}, 60)
+        future = {
+            f"POST {SUBMIT}": {**_added_fields.ADDED[f"POST {SUBMIT}"], "color": "", "steps.*.color": ""},
+            "GET /topics/things/{id}": {"?color": ""},
+        }
+        patch = mock.patch.dict(_added_fields.ADDED, future)
+        patch.start()
+        self.addCleanup(patch.stop)
+
+    def ask(self, builds, path, body=None):
+        """Returns the build that answered, or the unsupported fields."""
+        self.server.builds, self.server.requests, self.server.executed = itertools.cycle(builds.split()), 0, []
+        try:
+            answered = self.mesh.ask("GET" if body is None else "POST", path, body)
+        except _mesh.Refusal as refusal:
+            self.assertEqual((refusal.code, self.server.executed), ("upgrade_needed", []))
+            self.message = str(refusal)
+            return refusal.details["unsupportedFields"]
+        self.assertEqual(self.server.executed, [] if body is None else [answered])
+        return answered
+
+    def test_builds(self):
+        """One client asks them all, so nothing that it has learned from one may count for the next."""
+        for builds, path, body, want, requests in [
+            ("current", SUBMIT, LABELED, "current", 1),
+            ("current", SUBMIT, {**LABELED, "color": False}, "color", 1),
+            ("current", SUBMIT, {"steps": [{}, {"color": 0}]}, "steps.*.color", 1),
+            ("9a33083f", SUBMIT, LABELED, "9a33083f", 3),
+            ("9a33083f", SUBMIT, {"color": "red"}, "color", 1),
+            ("4ed3e10", SUBMIT, {"priority": 0}, "4ed3e10", 3),
+            ("4ed3e10", SUBMIT, {**LABELED, "priority": 0}, "labels.*", 3),
+            ("5e4fd66", SUBMIT, {"priority": 0}, "priority", 2),
+            ("5e4fd66", SUBMIT, {"color": None, "namedArguments": {}, "requires": {"color": "red"}}, "5e4fd66", 1),
+            ("5e4fd66", "/logs?run=R&last=", None, "5e4fd66", 1),
+            ("9a33083f", "/logs?last=5", None, "9a33083f", 2),
+            ("4ed3e10", "/logs?last=5", None, "?last", 2),
+            ("9a33083f", "/topics/things/7?color=red", None, "?color", 1),
+            ("4ed3e10 current 4ed3e10", SUBMIT, LABELED, "current", 5),
+            ("9a33083f gateway current", SUBMIT, LABELED, "current", 3),
+            ("4ed3e10 current" + " 4ed3e10" * 20, SUBMIT, LABELED, "labels.*", _compat.MAX_ATTEMPTS + 1),
+        ]:
+            with self.subTest(builds=builds, path=path, body=body):
+                self.assertEqual((self.ask(builds, path, body), self.server.requests), (want, requests))
+
+    def test_message(self):
+        self.ask("4ed3e10", SUBMIT, LABELED)
+        self.assertIn(f"the node at {self.url} runs an older version that does not support labels: upgrade that node", self.message)
+        self.ask("gateway 4ed3e10 4ed3e10", SUBMIT, LABELED)
+        self.assertIn("may have been executed", self.message)
