@@ -2,6 +2,12 @@ package client
 
 import "context"
 
+// Bound is a concurrency limit and a rate limit, such as "10/m". nil means no limit.
+type Bound struct {
+	Limit *int    `json:"limit"`
+	Rate  *string `json:"rate"`
+}
+
 // Limit says how many executions that need a name may run at once, and which do.
 type Limit struct {
 	// Limit that holds now, null for none. A name with braces, such as customer:{id}, stands for many, each with this limit.
@@ -12,6 +18,8 @@ type Limit struct {
 	Set      *SetLimit       `json:"set"`      // by a person, instead of what is declared
 	Running  []RunningLimit  `json:"running"`
 	Waiting  int             `json:"waiting"` // queued executions that need it; at most 10000 are counted
+	// Bound repeats Limit and Rate. [Client.Concurrency] sets it.
+	Bound Bound `json:"-"`
 }
 
 // DeclaredLimit is what a target declares: a limit or a rate, the other is nil.
@@ -20,6 +28,8 @@ type DeclaredLimit struct {
 	Target string  `json:"target"`
 	Limit  *int    `json:"limit"`
 	Rate   *string `json:"rate"`
+	// Bound repeats Limit and Rate. [Client.Concurrency] sets it.
+	Bound Bound `json:"-"`
 }
 
 // SetLimit is what a person has set: a limit or a rate, the other is nil.
@@ -28,6 +38,8 @@ type SetLimit struct {
 	Rate  *string `json:"rate"`
 	SetAt int64   `json:"setAt"`
 	SetBy *string `json:"setBy"`
+	// Bound repeats Limit and Rate. [Client.Concurrency] sets it.
+	Bound Bound `json:"-"`
 }
 
 // RunningLimit is an execution that runs and needs the name.
@@ -40,7 +52,18 @@ type RunningLimit struct {
 
 // Concurrency lists the limits of a workspace by the names that executions need.
 func (c *Client) Concurrency(ctx context.Context, workspace string) (Document[map[string]Limit], error) {
-	return read[map[string]Limit](ctx, c, topic("workspaces", workspace, "concurrency"), nil)
+	doc, err := read[map[string]Limit](ctx, c, topic("workspaces", workspace, "concurrency"), nil)
+	for name, l := range doc.Value {
+		l.Bound = Bound{l.Limit, l.Rate}
+		for i, d := range l.Declared {
+			l.Declared[i].Bound = Bound{d.Limit, d.Rate}
+		}
+		if l.Set != nil {
+			l.Set.Bound = Bound{l.Set.Limit, l.Set.Rate}
+		}
+		doc.Value[name] = l
+	}
+	return doc, err
 }
 
 // SetConcurrency sets how many executions that need a name may run at once.

@@ -1,6 +1,10 @@
 package client
 
-import "context"
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+)
 
 // Keep is what is kept of finished runs: until so many milliseconds after the end; of each workspace at most so many runs, and so
 // many bytes of packs.
@@ -13,6 +17,8 @@ type Keep struct {
 // History says how much is archived of a project's finished runs.
 type History struct {
 	ArchiveAfterMs int64 `json:"archiveAfterMs"`
+	// PackAfterMs is the former name of ArchiveAfterMs. [Client.History] sets both.
+	PackAfterMs int64 `json:"-"`
 	Keep
 	// Values are kept of archived executions for their cache keys, in the whole mesh.
 	Values     int                         `json:"values"`
@@ -43,17 +49,27 @@ type WorkflowKeep struct {
 type HistoryChange struct {
 	Workspace, Workflow                         string // id; module/target
 	ArchiveAfterMs, KeepMs, KeepRuns, KeepBytes *int64
+	// PackAfterMs is the former name of ArchiveAfterMs, and is used if that is nil.
+	PackAfterMs *int64
 }
 
 // History reads how much is archived.
 func (c *Client) History(ctx context.Context) (Document[History], error) {
-	return read[History](ctx, c, "/api/history", nil)
+	doc, err := read[History](ctx, c, "/api/history", nil)
+	if err != nil {
+		return doc, err
+	}
+	var former struct{ PackAfterMs int64 } // as the oldest nodes name it
+	err = json.Unmarshal(doc.Raw, &former)
+	doc.Value.ArchiveAfterMs = cmp.Or(doc.Value.ArchiveAfterMs, former.PackAfterMs)
+	doc.Value.PackAfterMs = doc.Value.ArchiveAfterMs
+	return doc, err
 }
 
 // SetHistory changes how long finished runs stay in memory, and what is kept of them.
 func (c *Client) SetHistory(ctx context.Context, h HistoryChange) error {
 	body := map[string]any{}
-	for name, value := range map[string]*int64{"archiveAfterMs": h.ArchiveAfterMs, "keepMs": h.KeepMs, "keepRuns": h.KeepRuns, "keepBytes": h.KeepBytes} {
+	for name, value := range map[string]*int64{"archiveAfterMs": cmp.Or(h.ArchiveAfterMs, h.PackAfterMs), "keepMs": h.KeepMs, "keepRuns": h.KeepRuns, "keepBytes": h.KeepBytes} {
 		if value != nil {
 			body[name] = *value
 		}

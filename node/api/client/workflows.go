@@ -38,6 +38,9 @@ type Definition struct {
 	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // when else it starts by itself: the fields of a Source
 }
 
+// Manifest is the former name of [Definition].
+type Manifest = Definition
+
 // Cache says which earlier results may be taken. Params is true or a list of indexes.
 type Cache struct {
 	Params    json.RawMessage `json:"params"`
