@@ -1,0 +1,67 @@
+package main
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"strings"
+	"testing"
+)
+
+// only is an importer that has one package.
+type only struct{ pkg *types.Package }
+
+func (o only) Import(string) (*types.Package, error) { return o.pkg, nil }
+
+func check(t *testing.T, path, source string, imported *types.Package) *types.Package {
+	t.Helper()
+	files := token.NewFileSet()
+	file, err := parser.ParseFile(files, "", source, 0)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, source)
+	}
+	pkg, err := (&types.Config{Importer: only{imported}}).Check(path, files, []*ast.File{file}, nil)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, source)
+	}
+	return pkg
+}
+
+func TestMovedTypesFlattenAsBefore(t *testing.T) {
+	const moved = `
+		type Keep struct{ Runs int }
+		type Run struct{ Keep; Parent *Run }
+		func (r *Run) Done() bool { return true }
+		type Page[T any] struct{ Items []T }
+		func (p Page[T]) First() T { return p.Items[0] }
+	`
+	const staying = `
+		const Version = "0.11"
+		type Former = Run
+		func List(Keep) Page[Former] { return Page[Run]{} }
+	`
+	const aliases = `package client
+		import "example.com/new/apitype"
+		type Run = apitype.Run
+		type Page[T any] = apitype.Page[T]
+	`
+	before := flatten(check(t, "example.com/old/client", "package client"+moved+staying, nil), "example.com/old")
+	check(t, "flat", before, nil)
+	for _, want := range []string{`const Version = "0.11"`, "Keep; Parent *Run", ") Done() bool", ") First() T", "func List(Keep) Page[Former]"} {
+		if !strings.Contains(before, want) {
+			t.Errorf("%q is missing from:\n%s", want, before)
+		}
+	}
+
+	apitype := check(t, "example.com/new/apitype", "package apitype"+moved+"type Unrelated int", nil)
+	after := flatten(check(t, "example.com/new/client", aliases+"type Keep = apitype.Keep"+staying, apitype), "example.com/new")
+	if after != before {
+		t.Errorf("before the move:\n%s\nafter it:\n%s", before, after)
+	}
+
+	withoutAlias := flatten(check(t, "example.com/new/client", aliases, apitype), "example.com/new")
+	if check(t, "flat", withoutAlias, nil).Scope().Lookup("Keep") != nil {
+		t.Errorf("a type without an alias is still exported:\n%s", withoutAlias)
+	}
+}
