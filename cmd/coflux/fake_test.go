@@ -144,7 +144,9 @@ func newFakeNode() *fakeNode {
 	mux.HandleFunc("GET /topics/workspaces/{w}/workflows/{module}/{target}", n.workflow)
 	mux.HandleFunc("GET /topics/workspaces/{w}/runs/{run}", n.run)
 	mux.HandleFunc("GET /api/runs", func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Query().Has("search") { // as a build that cannot search
+		if r.URL.Query().Get("search") == "forwarded" { // as if it supported this, but an older node answered
+			w.Header().Set("Coflux-Checks-Fields", "true")
+		} else if r.URL.Query().Has("search") { // as a build that cannot search
 			refuse(w, 409, `{"error":"version_mismatch","message":"the client speaks another version"}`)
 			return
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -114,6 +115,9 @@ func (o *logsOptions) newest(ctx context.Context, a *app, c *client.Client, q cl
 		silent = max(silent, page.Value.Silent)
 		if later == "" {
 			later = page.Value.Later
+		}
+		if later == "" {
+			return errors.New("this node is of an older version, which cannot begin at the end: leave --tail out")
 		}
 		if back.Before = page.Value.Earlier; back.Before == "" || len(lines) >= o.tail {
 			break

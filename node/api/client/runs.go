@@ -333,7 +333,13 @@ type RunQuery struct {
 
 // Runs lists the runs of a workspace.
 func (c *Client) Runs(ctx context.Context, workspace string, query RunQuery) (Document[RunPage], error) {
-	return read[RunPage](ctx, c, "/api/runs", query.values(workspace))
+	page, err := read[RunPage](ctx, c, "/api/runs", query.values(workspace))
+	// Package compat cannot see that a 9a33083f node has forwarded the request to an older one. That
+	// node lists all runs, and the caller may be about to cancel them.
+	if err == nil && query.Search != "" && !page.Value.Searched {
+		err = errors.New("the node runs an older version, which cannot search for words: upgrade it, or ask another one")
+	}
+	return page, err
 }
 
 func (query RunQuery) values(workspace string) url.Values {
