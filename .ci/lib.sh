@@ -80,8 +80,8 @@ go_test() {
   mapfile -t failures < <(awk '
     /^--- FAIL: / { names = names " " $3 }
     $1 == "FAIL" && $2 ~ "/" { print $2 names; names = "" }' "$log")
-  # A retry could hide a data race or a panic, and the tests after a panic have not run.
-  if grep -qE '^(WARNING: DATA RACE|panic: |fatal error: )|\[(build|setup) failed\]$' "$log"; then failures=(); fi
+  # A retry could hide a data race or a panic, also one of a node whose log a test has printed.
+  if grep -qE '^\s*(WARNING: DATA RACE|panic: |fatal error: )|\[(build|setup) failed\]$' "$log"; then failures=(); fi
   rm "$log"
   [ "${#failures[@]}" != 0 ] || return 1
   for failure in "${failures[@]}"; do

@@ -23,6 +23,11 @@ jobs:
         with: {fetch-depth: 0} # the tests of upgrades and speed build older commits
       - uses: actions/setup-go@v6
         with: {go-version: "1.26.x"}
+      - uses: actions/setup-python@v6
+        with:
+          python-version: | # the oldest one that is supported, and the default
+            3.10
+            3.12
       - name: All checks, whether or not their inputs have changed
         run: |
           sudo git config --system --add safe.directory '*'

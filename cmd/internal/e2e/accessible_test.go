@@ -22,7 +22,7 @@ func accessibility(t *testing.T) string {
 	pack := exec.Command("npm", "pack", "--silent", checkerPackage)
 	pack.Dir = dir
 	if out, err := pack.CombinedOutput(); err != nil {
-		t.Skipf("%s cannot be had from the npm registry: %v %s", checkerPackage, err, out)
+		t.Fatalf("%s cannot be downloaded from the npm registry: %v %s", checkerPackage, err, out)
 	}
 	packed, err := filepath.Glob(filepath.Join(dir, "*.tgz"))
 	if err != nil || len(packed) != 1 {

@@ -88,15 +88,17 @@ func TestCosts(t *testing.T) {
 	}
 	n.said(`× 5 .*used (at least )?[12]\d\d\.\dMiB of 500\.0MiB in the largest, \S+ of processor`, "runs", "inspect", run)
 
-	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
-	page.shows("× 5")
-	page.eval(`document.querySelectorAll(".step")[1].click()`)
-	page.shows("MiB of 500.0 MiB")
-	page.eval(`location.hash = "#/costs"`)
-	page.shows("costly/outer")
-	page.eval(`document.querySelector(".costs tbody a").click()`)
-	page.shows("Costs of costly/loads")
-	page.is("costly/load", `document.querySelector(".costs tbody th")?.textContent`)
+	t.Run("web UI", func(t *testing.T) {
+		page := openTab(t, "http://"+n.host()+"/#/run/"+run)
+		page.shows("× 5")
+		page.eval(`document.querySelectorAll(".step")[1].click()`)
+		page.shows("MiB of 500.0 MiB")
+		page.eval(`location.hash = "#/costs"`)
+		page.shows("costly/outer")
+		page.eval(`document.querySelector(".costs tbody a").click()`)
+		page.shows("Costs of costly/loads")
+		page.is("costly/load", `document.querySelector(".costs tbody th")?.textContent`)
+	})
 
 	for path, want := range map[string]string{"/metrics": `coflux_task_memory_bytes_bucket{task="costly/load",le="1.34217728e+08"} 0`, "/api/costs.csv?by=task&workspaceId=" + m.workspace: "\ncostly/load,"} {
 		reply, err := http.Get("http://" + n.host() + path)

@@ -19,7 +19,7 @@ func startProvider(m *mesh, page string) (port string) {
 	install := exec.Command("go", "install", provider)
 	install.Env = append(os.Environ(), "GOBIN="+m.dir)
 	if out, err := install.CombinedOutput(); err != nil {
-		m.t.Skipf("the provider cannot be had from the Go registry: %s", out)
+		m.t.Fatalf("the provider cannot be downloaded from the Go registry: %s", out)
 	}
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

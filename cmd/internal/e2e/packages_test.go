@@ -58,15 +58,10 @@ func install(t *testing.T, what string) string {
 	if out, err := exec.Command("python3", "-m", "venv", venv).CombinedOutput(); err != nil {
 		t.Fatalf("python3 -m venv: %v\n%s", err, out)
 	}
-	out, err := pip(venv, "install", what)
-	if err == nil {
-		return venv
+	if out, err := pip(venv, "install", what); err != nil {
+		t.Fatalf("pip install %s: %v\n%s", what, err, out)
 	}
-	if _, offline := pip(venv, "download", "--no-deps", "-d", t.TempDir(), "flit_core"); offline != nil {
-		t.Skipf("the registry of Python packages cannot be reached, so %s cannot be installed", what)
-	}
-	t.Fatalf("pip install %s: %v\n%s", what, err, out)
-	return ""
+	return venv
 }
 
 func pip(venv string, args ...string) ([]byte, error) {

@@ -44,10 +44,12 @@ func TestChecksRunWhenInputsChange(t *testing.T) {
 	for _, step := range []struct{ script, want, status string }{
 		{"STATUS=1 .ci/if-changed", "FAILED", "1"},
 		{"STATUS=77 .ci/if-changed", "SKIPPED", "0"},
+		{"STATUS=77 .ci/if-changed --all", "FAILED", "1"},
 		{".ci/if-changed --list", "due, no commit", "0"},
 		{".ci/if-changed", "recorded in .ci/checks", "0"},
 		{"touch other; git add .; git commit -qm other; STATUS=1 .ci/if-changed", "not due", "0"},
 		{"STATUS=1 .ci/if-changed --all", "FAILED", "1"},
+		{"STATUS=77 .ci/if-changed --all", "SKIPPED", "0"},
 		{"touch src/b; .ci/if-changed", "not recorded", "0"},
 		{"git add .; git commit -qm new; .ci/if-changed --list", "such as src/b", "0"},
 		{".ci/if-changed; echo >>.ci/demo; .ci/if-changed --list", "such as .ci/demo", "0"},
@@ -72,6 +74,7 @@ func TestRetriesHideNoFailure(t *testing.T) {
 		{"many", strings.Repeat(`--- FAIL: TestB (1s)\n`, 3) + failed, "0", "more than three"},
 		{"race", `WARNING: DATA RACE\n` + failed, "0", "logged: \nstatus 1"},
 		{"panic", `panic: boom\n` + failed, "0", "logged: \nstatus 1"},
+		{"panic of a node", failed + `        panic: boom\n`, "0", "logged: \nstatus 1"},
 		{"build", `FAIL\texample/a [build failed]\n`, "0", "logged: \nstatus 1"},
 	} {
 		out := sh(`(set -o pipefail; . .ci/lib.sh
