@@ -58,6 +58,7 @@ func TestIdleStrangers(t *testing.T) {
 func TestForgedWebSocket(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "n", func(*Config) {})
+	var closed sync.WaitGroup // the node takes seconds to close each connection
 	for _, length := range [][]byte{bytes.Repeat([]byte{0xff}, 8), {0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, {0, 0, 0, 0x7f, 0xff, 0xff, 0xff, 0xff}} {
 		conn, err := net.Dial("tcp", n.HTTPAddress())
 		if err != nil {
@@ -71,10 +72,13 @@ func TestForgedWebSocket(t *testing.T) {
 			t.Fatalf("no WebSocket: %q, %v", status, err)
 		}
 		_, _ = conn.Write(append(append([]byte{0x82, 0xff}, length...), "maskand some bytes"...))
-		if _, err := io.Copy(io.Discard, answer); err != nil && strings.Contains(err.Error(), "timeout") {
-			t.Errorf("%x: the connection stays open", length)
-		}
+		closed.Go(func() {
+			if _, err := io.Copy(io.Discard, answer); err != nil && strings.Contains(err.Error(), "timeout") {
+				t.Errorf("%x: the connection stays open", length)
+			}
+		})
 	}
+	closed.Wait()
 	if resp, err := http.Get("http://" + n.HTTPAddress() + "/healthz"); err != nil {
 		t.Error(err)
 	} else {

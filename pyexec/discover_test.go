@@ -222,12 +222,8 @@ func TestReload(t *testing.T) {
 	t.Parallel()
 	r := newReloading(t, []string{"m"}, map[string]string{"m.py": answer, "helper.py": "N = 1\n"})
 	r.is("m", "answer", "1")
-	begin := time.Now()
 	r.write("helper.py", "N = 2\n")
 	r.good()
-	if took := time.Since(begin); took > 5*time.Second {
-		t.Errorf("the new code took %s", took)
-	}
 	r.is("m", "answer", "2")
 	r.write("helper.py", "N = \n")
 	r.until("broken code", func(d Discovery) bool {

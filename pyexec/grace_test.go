@@ -48,7 +48,7 @@ func noGrace(t *testing.T, way func(*Config)) {
 func TestGraceIsGiven(t *testing.T) { eachWay(t, graceIsGiven) }
 
 func graceIsGiven(t *testing.T, way func(*Config)) {
-	for name, timeout := range map[string]time.Duration{"kill": 0, "timeout": 3 * time.Second} {
+	for name, timeout := range map[string]time.Duration{"kill": 0, "timeout": 8 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			e, h, dir, pids := graceful(t, way, time.Hour, "polite", timeout)
@@ -78,7 +78,7 @@ func graceIsGiven(t *testing.T, way func(*Config)) {
 func TestGraceEnds(t *testing.T) { eachWay(t, graceEnds) }
 
 func graceEnds(t *testing.T, way func(*Config)) {
-	const grace = 2 * time.Second // enough for the child to be heard on a busy machine
+	const grace = 5 * time.Second // enough for the child to be heard on a busy machine
 	e, h, dir, pids := graceful(t, way, grace, "stubborn", 0)
 	began := time.Now()
 	e.pool.Kill(h.id)

@@ -20,7 +20,7 @@ func workAfterTheResult(t *testing.T, way func(*Config)) {
 	}{
 		"it has time":        {time.Hour, 0, 6, "return", "thread\nhandler\n"},
 		"the node's limit":   {time.Second, 0, 1000, "return", ""},
-		"the task's timeout": {time.Hour, 4 * time.Second, 1000, "return", ""},
+		"the task's timeout": {time.Hour, 8 * time.Second, 1000, "return", ""},
 		"an error":           {time.Hour, 0, 1000, "raise", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -153,7 +153,7 @@ func TestSchedulesShowHowTheirRunsEnded(t *testing.T) {
 // TestDueTimes are those of all schedules that start something, and a long list says that it goes on.
 func TestDueTimes(t *testing.T) {
 	t.Parallel()
-	m := newMemory(t)
+	m := clocked(t) // on December 31, "seldom" would be due too
 	s, w := m.server(nil)
 	m.register(w, "shop", map[string]client.Definition{"report": {}})
 	for name, when := range map[string]string{"often": `"every":60000`, "nightly": `"cron":"0 2 * * *"`, "seldom": `"cron":"0 2 1 1 *"`, "off": `"every":60000,"paused":true`} {

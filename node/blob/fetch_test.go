@@ -7,39 +7,42 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
 // A holder that does not begin to answer is not waited for alone.
 func TestASlowHolderIsNotWaitedFor(t *testing.T) {
 	t.Parallel()
-	m := newMesh(t, 4)
-	key := KeyOf([]byte("content"))
-	var others []string
-	for _, node := range Rank(key, m.Live()) {
-		if node == "n0" {
-			continue
+	synctest.Test(t, func(t *testing.T) {
+		m := newMesh(t, 4)
+		key := KeyOf([]byte("content"))
+		var others []string
+		for _, node := range Rank(key, m.Live()) {
+			if node == "n0" {
+				continue
+			}
+			others = append(others, node)
+			if _, _, err := m.stores[node].Put(t.Context(), strings.NewReader("content")); err != nil {
+				t.Fatal(err)
+			}
 		}
-		others = append(others, node)
-		if _, _, err := m.stores[node].Put(t.Context(), strings.NewReader("content")); err != nil {
-			t.Fatal(err)
+		m.set(others[0], errHang)
+		m.set(others[1], errHang)
+		began := time.Now()
+		r, size, err := m.store("n0").Open(t.Context(), key)
+		if err != nil || size != int64(len("content")) {
+			t.Fatal(size, err)
 		}
-	}
-	m.set(others[0], errHang)
-	m.set(others[1], errHang)
-	began := time.Now()
-	r, size, err := m.store("n0").Open(t.Context(), key)
-	if err != nil || size != int64(len("content")) {
-		t.Fatal(size, err)
-	}
-	_ = r.Close()
-	if took := time.Since(began); took > patience/2 || took < 2*slowAnswer {
-		t.Errorf("it took %s, with two holders that do not answer for %s each", took, slowAnswer)
-	}
-	has, err := m.stores["n0"].Has(t.Context(), key)
-	if !has || err != nil {
-		t.Errorf("what was fetched does not stay: %v", err)
-	}
+		_ = r.Close()
+		if took := time.Since(began); took > patience/2 || took < 2*slowAnswer {
+			t.Errorf("it took %s, with two holders that do not answer for %s each", took, slowAnswer)
+		}
+		has, err := m.stores["n0"].Has(t.Context(), key)
+		if !has || err != nil {
+			t.Errorf("what was fetched does not stay: %v", err)
+		}
+	})
 }
 
 // A holder begins to send a large blob without reading it first, which may take longer than others wait. The reader notices damage, and asks the next one.

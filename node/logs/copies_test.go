@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/blob"
@@ -238,34 +239,36 @@ func (m *logMesh) sorted(id string) []string {
 // TestAFrozenHolderHoldsNothingUp: the next in rank takes over; queries do not wait for it again and again.
 func TestAFrozenHolderHoldsNothingUp(t *testing.T) {
 	t.Parallel()
-	m := startLogMesh(t, 4)
-	order := blob.Rank("R1", m.others("n0"))
-	m.set(func() { m.frozen[order[0]] = true })
-	began := time.Now()
-	m.say("n0", 0, 10)
-	if took := time.Since(began); took > 3*hedgeAfter {
-		t.Errorf("the first batch took %s", took)
-	}
-	began = time.Now()
-	m.say("n0", 10, 20)
-	if took := time.Since(began); took > hedgeAfter {
-		t.Errorf("the batch after took %s", took)
-	}
-	for _, id := range order[1:] {
-		if diff := cmp.Diff(numbered(0, 20), m.held(id)); diff != "" {
-			t.Errorf("%s holds: %s", id, diff)
+	synctest.Test(t, func(t *testing.T) {
+		m := startLogMesh(t, 4)
+		order := blob.Rank("R1", m.others("n0"))
+		m.set(func() { m.frozen[order[0]] = true })
+		began := time.Now()
+		m.say("n0", 0, 10)
+		if took := time.Since(began); took > 3*hedgeAfter {
+			t.Errorf("the first batch took %s", took)
 		}
-	}
-	began = time.Now()
-	if diff := cmp.Diff(numbered(0, 20), m.read("n0")); diff != "" {
-		t.Error(diff)
-	}
-	if took := time.Since(began); took > fullAnswer {
-		t.Errorf("reading took %s", took)
-	}
-	if page, err := m.nodes["n0"].Query(t.Context(), journal.Query{RunID: "R1", Back: true}); err != nil || len(page.Entries) != 20 || page.Silent != 1 {
-		t.Errorf("back from the end: %d lines, %d nodes are silent, %v", len(page.Entries), page.Silent, err)
-	}
+		began = time.Now()
+		m.say("n0", 10, 20)
+		if took := time.Since(began); took > hedgeAfter {
+			t.Errorf("the batch after took %s", took)
+		}
+		for _, id := range order[1:] {
+			if diff := cmp.Diff(numbered(0, 20), m.held(id)); diff != "" {
+				t.Errorf("%s holds: %s", id, diff)
+			}
+		}
+		began = time.Now()
+		if diff := cmp.Diff(numbered(0, 20), m.read("n0")); diff != "" {
+			t.Error(diff)
+		}
+		if took := time.Since(began); took > fullAnswer {
+			t.Errorf("reading took %s", took)
+		}
+		if page, err := m.nodes["n0"].Query(t.Context(), journal.Query{RunID: "R1", Back: true}); err != nil || len(page.Entries) != 20 || page.Silent != 1 {
+			t.Errorf("back from the end: %d lines, %d nodes are silent, %v", len(page.Entries), page.Silent, err)
+		}
+	})
 }
 
 // TestAFullDiskCostsNoLine: the others keep what the writer's own disk does not take.

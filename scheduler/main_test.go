@@ -1,0 +1,12 @@
+package scheduler
+
+import (
+	"os"
+	"runtime/debug"
+	"testing"
+)
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the heap is small and short-lived
+	os.Exit(m.Run())
+}
