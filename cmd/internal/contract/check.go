@@ -72,6 +72,9 @@ func Check(repository fs.FS, part string, current Lookup) error {
 			}
 		}
 	}
+	if errs != nil {
+		errs = append(errs, errors.New(`restore the old behavior, and add a new option if you need another: see "Compatibility" in CONTRIBUTING.md`))
+	}
 	return errors.Join(errs...)
 }
 

@@ -45,7 +45,7 @@ func TestChecksRunWhenInputsChange(t *testing.T) {
 		{"STATUS=1 .ci/if-changed", "FAILED", "1"},
 		{"STATUS=77 .ci/if-changed", "SKIPPED", "0"},
 		{"STATUS=77 .ci/if-changed --all", "FAILED", "1"},
-		{".ci/if-changed --list", "due, no commit", "0"},
+		{".ci/if-changed --list", "due, it has never passed", "0"},
 		{".ci/if-changed", "recorded in .ci/checks", "0"},
 		{"touch other; git add .; git commit -qm other; STATUS=1 .ci/if-changed", "not due", "0"},
 		{"STATUS=1 .ci/if-changed --all", "FAILED", "1"},
