@@ -14,6 +14,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/api/compat"
 	"github.com/coflux-mesh/coflux/node/blob"
 	"github.com/coflux-mesh/coflux/node/clock"
 	"github.com/coflux-mesh/coflux/node/wire"
@@ -28,6 +29,9 @@ func (w *Worker) dial(ctx context.Context) (wire.Conn, error) {
 	conn, res, err := websocket.Dial(ctx, at, &websocket.DialOptions{HTTPClient: hc, HTTPHeader: header,
 		CompressionMode: websocket.CompressionDisabled})
 	if err == nil {
+		if base := w.cfg.Client.Base; w.cfg.Register && compat.DropsWorkerOptions(ctx, hc, base, res) {
+			w.log.Error("the node runs an old version that ignores schedules, triggers and other newer options in the code: upgrade it", "node", base)
+		}
 		return wire.NewSocketConn(conn), nil
 	}
 	if res != nil && res.StatusCode/100 == 4 && res.StatusCode != http.StatusTooManyRequests {

@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"bytes"
 	"cmp"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -107,6 +109,10 @@ func checkOptions(t *testing.T, program string, generation int) {
 		}
 	}
 
+	if out := coflux("webhooks", "list"); generation < from9a33083f && (out.status != 2 || !strings.Contains(out.stderr, "older version")) {
+		t.Errorf("a command that the node lacks: %s", out)
+	}
+
 	python := exec.CommandContext(t.Context(), "python3", "-B", "-c", labelProgram)
 	python.Dir = m.dir
 	python.Env = append(environment(), "COFLUX_HOST="+n.host(), "PYTHONPATH="+filepath.Join(repository(t), "pyexec", "sdk"))
@@ -130,5 +136,17 @@ func checkOptions(t *testing.T, program string, generation int) {
 	labeled := slices.DeleteFunc(all, func(r client.RunSummary) bool { return r.Labels["customer"] != "4711" })
 	if generation >= from9a33083f && (len(labeled) != 2 || schedules.Value["pay"].Calendar != "bank") || generation < from9a33083f && len(schedules.Value) > 0 {
 		t.Errorf("%d runs have the label, and the schedules are %s", len(labeled), cmp.Or(string(schedules.Raw), "none"))
+	}
+
+	m.worker(n.host())
+	var log []byte
+	await(t, patience, func() string {
+		if log, _ = os.ReadFile(filepath.Join(m.dir, "worker.log")); !bytes.Contains(log, []byte("worker is up")) {
+			return "the worker has not started"
+		}
+		return ""
+	})
+	if warned := bytes.Contains(log, []byte("ignores schedules")); warned != (generation == from5e4fd66) {
+		t.Errorf("the worker logged:\n%s", log)
 	}
 }

@@ -38,7 +38,7 @@ var may = map[string][]string{
 	// Which nodes are there, and how one leaves.
 	"node/members": {"node/peers", "node/wire", "node/leader", "node/agent", "node/gossip", "node/blob", "node/blobcare", "node/api", "node/clock", "scheduler", "consensus", "consensus/state"},
 	// An agent without a node.
-	"node/worker": {"node/modules", "node/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/blob", "node/clock", "node/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor"},
+	"node/worker": {"node/modules", "node/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/blob", "node/clock", "node/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor"},
 	// The Python code that a node serves.
 	"node/modules": {"node/members", "node/agent", "node/gossip", "node/api", "node/api/client", "node/blob", "node/bundle", "node/contain", "node/disk", "node/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine"},
 	// Keeps room for the state.

@@ -91,6 +91,9 @@ func decodeError(res *http.Response, body []byte) *Error {
 	if e.Message == "Client sent an HTTP request to an HTTPS server." { // as Go's server says it
 		e.Message, e.Hint = "the node speaks HTTPS, and was asked by plain HTTP", "log in: coflux login https://HOST:7777, with a token that 'coflux tokens create' makes"
 	}
+	if e.Code == CodeNotFound && e.Hint == "" && strings.HasPrefix(e.Message, `path "/`) { // a route that the node lacks
+		e.Hint = "the node may run an older version without this feature: upgrade it, or use a node that is already upgraded"
+	}
 	if s, err := strconv.Atoi(res.Header.Get("Retry-After")); err == nil && s > 0 {
 		e.RetryAfter = time.Duration(s) * time.Second
 	}
