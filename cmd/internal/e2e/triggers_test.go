@@ -60,11 +60,15 @@ with sqlite3.connect(sys.argv[1]) as db:
 	must(err)
 	here := strings.NewReplacer(`"/drop/*.csv"`, `"`+drop+`/*.csv", every=1, rest=1`, "/data/", m.dir+"/", `"1m"`, "1", "batch=True", "batch=True, every=1",
 		`secrets=["AWS_`, `secrets=["AWS_ENDPOINT_URL", "AWS_`, "https://intranet.example.com", intranet.URL,
-		`IMAP4_SSL("mail.example.com")`, fmt.Sprintf(`IMAP4("127.0.0.1", %d)`, mailBox(t)))
+		`IMAP4_SSL("mail.example.com", ssl_context=ssl.create_default_context())`, fmt.Sprintf(`IMAP4("127.0.0.1", %d)`, mailBox(t)))
 	blocks := regexp.MustCompile("(?s)```python\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 	var repos []string
 	for i, module := range []string{"drop", "exports", "orders", "invoices", "prices", "after"} {
-		m.write(module+".py", here.Replace(blocks[i][1]))
+		code := here.Replace(blocks[i][1])
+		if strings.Contains(code, "example.com") {
+			t.Fatalf("the example would leave this machine; update the replacements above:\n%s", code)
+		}
+		m.write(module+".py", code)
 		repos = append(repos, "--repo", module)
 	}
 	for range 3 {
