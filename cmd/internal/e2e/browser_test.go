@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/coder/websocket"
@@ -19,13 +21,14 @@ import (
 // skip the rest of each test that needs one. .ci/browser runs the tests that call this or openTab.
 func chromium(t *testing.T) string {
 	t.Helper()
-	if named := os.Getenv("COFLUX_BROWSER"); named == "none" {
+	named := os.Getenv("COFLUX_BROWSER")
+	if named == "none" {
 		t.Skip("COFLUX_BROWSER is none")
-	} else if named != "" {
-		return named
 	}
-	path, err := exec.LookPath("chromium")
-	if err != nil {
+	path, err := exec.LookPath(cmp.Or(named, "chromium"))
+	if err != nil && named != "" {
+		t.Fatal(err)
+	} else if err != nil {
 		t.Skip("no chromium on the PATH and none named by COFLUX_BROWSER")
 	}
 	return path
@@ -43,13 +46,14 @@ type tab struct {
 func openTab(t *testing.T, url string, flags ...string) *tab {
 	t.Helper()
 	dir := t.TempDir()
-	cmd := exec.Command(chromium(t), append(flags, "--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run",
+	args := append(flags, "--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run",
 		"--disable-background-networking", "--disable-component-update", "--disable-sync", "--remote-debugging-port=0",
-		"--user-data-dir="+dir, url)...)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+		"--user-data-dir="+dir, url)
+	p := launch(t, filepath.Join(dir, "browser.log"), dir, append([]string{chromium(t)}, args...))
+	t.Cleanup(func() {
+		_ = syscall.Kill(-p.pid(), syscall.SIGKILL) // its children too, which write to dir while it is removed
+		<-p.done
+	})
 	var socket string
 	await(t, patience, func() string {
 		socket = pageSocket(filepath.Join(dir, "DevToolsActivePort"), url)
