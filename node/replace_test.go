@@ -61,6 +61,7 @@ func TestReplaceSecret(t *testing.T) {
 					return
 				}
 				asked[i]++
+				time.Sleep(20 * time.Millisecond) // each request has its own TLS handshake
 			}
 		})
 	}

@@ -71,14 +71,13 @@ func await(t *testing.T, timeout time.Duration, missing func() string) {
 }
 
 func poll(timeout time.Duration, missing func() string) string {
-	end := time.Now().Add(timeout)
-	ticker := time.NewTicker(5 * time.Millisecond)
-	defer ticker.Stop()
+	began := time.Now()
 	for {
 		what := missing()
-		if what == "" || time.Now().After(end) {
+		if what == "" || time.Since(began) > timeout {
 			return what
 		}
-		<-ticker.C
+		// Back off, or the polls take more CPU time than what they wait for.
+		time.Sleep(min(5*time.Millisecond+time.Since(began)/10, 40*time.Millisecond))
 	}
 }
