@@ -7,7 +7,7 @@ Answer on the terminal, or on the page of any node. Meanwhile the workflow uses 
 
 from coflux import InputDismissed, Prompt, task, workflow
 
-approve = Prompt("Refund **{amount} €** to {customer}?", bool, title="Refund", actions=("Decide", "Forward"))
+approve = Prompt("Refund **{amount} €** to {customer}?", bool, title="Refund", actions=("Decide", "Forward"), reuse_answer=False)
 
 
 @task(retries=3)

@@ -95,11 +95,15 @@ type InputRequest struct {
 	Actions      []string            `json:"actions"` // labels: respond, dismiss
 	Initial      json.RawMessage     `json:"initial"`
 	Requires     map[string][]string `json:"requires"`
+	Unshared     bool                `json:"unshared"` // reuse_answer=False: each ask is a new question
+	Reused       string              `json:"reused"`   // as in scheduler.SubmitInput
 }
 
 // InputReply names the input that was made or found.
 type InputReply struct {
-	InputID string `json:"input_id"`
+	InputID  string `json:"input_id"`
+	Unshared bool   `json:"unshared,omitempty"` // confirms InputRequest.Unshared
+	Warned   bool   `json:"warned,omitempty"`   // another execution has warned about InputRequest.Reused
 }
 
 // SuspendRequest suspends the execution (suspend): the execution ends without a result, and its target is called again. Delay is an addition of

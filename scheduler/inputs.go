@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -23,7 +24,14 @@ type SubmitInput struct {
 	// Key finds an equal question of the run instead of making a new one. "" = always a new input.
 	Key string
 	// FormerKey is what Key was in the first format of stored data, if that is another one. An older leader ignores it.
-	FormerKey    string `codec:",omitempty"`
+	FormerKey string `codec:",omitempty"`
+	// Ordinal is set for a question whose answer is not shared: it is the n-th with this Key that
+	// Execution asks, from 1. Only other attempts of the same step and recurrence find it.
+	Ordinal int `codec:",omitempty"`
+	// Reused is the id of an input whose answer Execution has consumed twice. Such a request asks
+	// nothing. Answer.Repeated reports whether another execution did so first: the run warns once.
+	Reused string `codec:",omitempty"`
+
 	Template     string
 	Placeholders []state.Placeholder
 	Schema       string
@@ -52,6 +60,9 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
+	if r.Reused != "" {
+		return d.noteReuse(by, r.Reused)
+	}
 	if err := r.check(); err != nil {
 		return Answer{}, err
 	}
@@ -61,8 +72,12 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 			return Answer{}, err
 		}
 	}
-	found := d.asked(by, r.Key)
-	former := found == nil
+	key := r.Key
+	if r.Ordinal > 0 {
+		key = fmt.Sprintf("%s (step %d, recurrence %d, ask %d)", key, by.Step, by.Lap, r.Ordinal)
+	}
+	found := d.asked(by, key)
+	former := found == nil && r.Ordinal == 0
 	if former {
 		found = d.asked(by, r.FormerKey)
 	}
@@ -76,12 +91,27 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 	}
 	run := *d.Run(by.Run)
 	run.Inputs++
-	in := &state.Input{Run: run.ID, Number: run.Inputs, Workspace: by.Workspace, Execution: by.ID().String(), Request: r.Number, Key: r.Key,
+	in := &state.Input{Run: run.ID, Number: run.Inputs, Workspace: by.Workspace, Execution: by.ID().String(), Request: r.Number, Key: key,
 		Template: r.Template, Placeholders: placeholders, Schema: r.Schema, Initial: r.Initial, Title: r.Title, Actions: r.Actions,
 		Requires: r.Requires, CreatedAt: d.now}
 	d.Put(&run)
 	d.Put(in)
 	return Answer{InputID: in.ID().String()}, nil
+}
+
+// noteReuse records that a step has consumed the answer of an input twice.
+func (d *decision) noteReuse(by *state.Execution, input string) (Answer, error) {
+	in := VisibleInput(&d.View, by.Workspace, input)
+	if in == nil {
+		return Answer{}, refuse(CodeNotFound, "input %s does not exist", input)
+	}
+	if in.ReusedBy == "" {
+		noted := *in
+		noted.ReusedBy = by.ID().String()
+		d.Put(&noted)
+		in = &noted
+	}
+	return Answer{InputID: input, Repeated: in.ReusedBy != by.ID().String()}, nil
 }
 
 func (r *SubmitInput) check() error {

@@ -339,3 +339,64 @@ func TestAwaitedIsLinear(t *testing.T) { // counts allocations, so not beside ot
 		t.Errorf("with 50 and 400 attempts: %v allocations", costs)
 	}
 }
+
+// unshared is the n-th equal question with reuse_answer=False.
+func unshared(execution string, number int64, ordinal int) *SubmitInput {
+	q := question("S1", execution, number, "k")
+	q.Ordinal = ordinal
+	return q
+}
+
+func TestUnsharedQuestionsBelongToTheirStepAndRecurrence(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.running()
+	child := r.recurring(root, 1, 0)
+	r.step()
+	seen := map[string]bool{}
+	fresh := func(q *SubmitInput) string {
+		t.Helper()
+		id := r.ok(q).InputID
+		if seen[id] {
+			t.Errorf("request %d of %s got %s again", q.Number, q.Execution, id)
+		}
+		seen[id] = true
+		return id
+	}
+	fresh(question("S1", root, 2, "k"))
+	fresh(unshared(root, 3, 1))
+	asked := []string{fresh(unshared(child, 1, 1)), fresh(unshared(child, 2, 2))}
+	r.ok(&DismissInput{RequestID: ulidAt(start), Input: asked[0]})
+	r.ok(&CancelHandles{Session: "S1", Execution: child, Handles: asked[1:]})
+
+	r.ok(suspend("S1", child))
+	r.step()
+	for i, want := range []state.ResponseType{state.ResponseDismissed, state.ResponseCancelled} {
+		if got := r.ok(unshared(next(child, 1), int64(i+1), i+1)).InputID; got != asked[i] || r.input(got).Response.Type != want {
+			t.Errorf("after a suspension, ask %d finds %s, want %s (%s)", i+1, got, asked[i], want)
+		}
+	}
+	fresh(unshared(next(child, 1), 3, 3))
+
+	r.ok(valueOf("S1", next(child, 1), "null"))
+	r.step()
+	fresh(unshared(next(child, 2), 1, 1))
+}
+
+func TestOnlyTheFirstExecutionWarnsAboutAReusedAnswer(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.running()
+	input := r.ok(question("S1", root, 1, "k")).InputID
+	for range 2 { // the request may be repeated
+		if r.ok(&SubmitInput{Session: "S1", Execution: root, Number: 2, Reused: input}).Repeated {
+			t.Error("the first execution does not warn")
+		}
+	}
+	r.ok(suspend("S1", root))
+	r.step()
+	if !r.ok(&SubmitInput{Session: "S1", Execution: next(root, 1), Number: 2, Reused: input}).Repeated {
+		t.Error("the next attempt warns again")
+	}
+	r.schema(state.Baseline)
+}

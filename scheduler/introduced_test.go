@@ -13,7 +13,9 @@ import (
 
 // harmless lists unreleased fields, as "request Field", that older leaders may ignore, with what
 // happens when they do.
-var harmless = map[string]string{}
+var harmless = map[string]string{
+	"submit_input Reused": "the request is refused, and every attempt warns about the reused answer",
+}
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later
 // field needs a row with a higher number in state.Introduced, unless it is listed in harmless.

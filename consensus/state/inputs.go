@@ -24,7 +24,7 @@ func ParseInputID(s string) (id InputID, ok bool) {
 	return InputID{Run: run, Number: n}, true
 }
 
-// Input is a question to a person. But for its response it never changes.
+// Input is a question to a person. Only Response and ReusedBy ever change.
 type Input struct {
 	rowCommon
 	Run    string `codec:"r"`
@@ -52,6 +52,8 @@ type Input struct {
 	CreatedAt int64 `codec:"c"`
 	// Response ends it; nil while it is open.
 	Response *Response `codec:"z,omitempty"`
+	// ReusedBy is the first execution that consumed the response twice, and warned about it.
+	ReusedBy string `codec:"ru,omitempty"`
 }
 
 // Placeholder of a template.

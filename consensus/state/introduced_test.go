@@ -12,7 +12,9 @@ import (
 
 // kept lists unreleased fields, as "table Field", on which no decision of an older version depends.
 // Older versions preserve fields that they do not know.
-var kept = []string{}
+var kept = []string{
+	"inputs ReusedBy",
+}
 
 // testdata/fields.baseline lists the fields of all rows as of the released schema. A later field
 // or table needs a row with a higher number in Introduced, unless it is listed in kept.

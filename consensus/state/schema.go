@@ -57,6 +57,7 @@ var Introduced = Formats{
 	{Schema: 2, Release: "0.1.0", What: "repairing a step", Request: "repair_step"},
 	{Schema: 2, Release: "0.1.0", What: "repairing a step", Table: TableSteps, Field: "Edited"},
 	{Schema: 2, Release: "0.1.0", What: "repairing a step", Table: TableExecutions, Field: "Repair"},
+	{Schema: 3, Release: "0.2.0", What: "reuse_answer=False", Request: "submit_input", Field: "Ordinal"},
 }
 
 // Format is something that nodes write into the log or send to each other, and that older ones do not understand.

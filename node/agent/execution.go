@@ -30,6 +30,8 @@ type execution struct {
 	effects serial
 	// equal counts the calls of a durable run by scheduler.CallKey. Only effects touches it.
 	equal map[string]int
+	// asks counts the questions with reuse_answer=False by their key. Only effects touches it.
+	asks map[string]int
 	// lost says why checkpoints were not saved, nil once the process knows it. Only effects touches it.
 	lost   error
 	ctx    context.Context // ends with the process, or with the agent

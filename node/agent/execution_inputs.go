@@ -30,7 +30,10 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 			return
 		}
 		r := &scheduler.SubmitInput{Execution: e.id, Number: req.Number, Key: req.Key, FormerKey: req.FormerKey, Template: req.Template, Schema: req.Schema,
-			Initial: req.Initial, Title: req.Title, Actions: req.Actions, Requires: req.Requires}
+			Initial: req.Initial, Title: req.Title, Actions: req.Actions, Requires: req.Requires, Reused: req.Reused}
+		if req.Unshared {
+			r.Ordinal = e.countAsk(req.Key)
+		}
 		for _, name := range slices.Sorted(maps.Keys(req.Placeholders)) {
 			v := req.Placeholders[name]
 			value, err := e.a.Values.toState(e.ctx, &v)
@@ -45,9 +48,18 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 				fail(inputError(p.Err.Error()))
 				return
 			}
-			reply(pyexec.InputReply{InputID: p.Answer.InputID}, nil)
+			reply(pyexec.InputReply{InputID: p.Answer.InputID, Unshared: req.Unshared, Warned: p.Answer.Repeated}, nil)
 		})
 	})
+}
+
+// countAsk returns the ordinal, from 1, of a question among those of the execution with its key.
+func (e *execution) countAsk(key string) int {
+	if e.asks == nil {
+		e.asks = map[string]int{}
+	}
+	e.asks[key]++
+	return e.asks[key]
 }
 
 // inputError refuses a question in the words of Coflux 0.11.

@@ -83,6 +83,7 @@ class Context:
         self.maps = 0  # calls of map that may make batches
         self.explain: Callable[[BaseException | None], None] = lambda exc: None  # logs what helps with an error, or with files that were not found
         self.metrics: Any = None  # what _metrics remembers of this execution
+        self.answers: dict[str, count[int]] = {}  # by input: counts the asks that consumed its answer
         self._groups = count()
         self._submissions: dict[int, Submission] = {}  # sent and not yet answered, in order
         self._outcomes: dict[Key, dict[str, Any]] = {}

@@ -9,7 +9,7 @@ from coflux._options import milliseconds
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Sequence
+    from collections.abc import Callable, Generator, Sequence
     from typing import Any, NoReturn, TypeVar, overload
 
     from coflux._context import Submission
@@ -176,6 +176,7 @@ class Input(Handle[T_co]):
 
     _kind = "input"
     __orig_class__: Any
+    _on_consumed: Callable[[], None] | None = None  # called once, when the outcome is first read
 
     def __init__(self, input_id: str) -> None:
         self._id = input_id
@@ -190,6 +191,11 @@ class Input(Handle[T_co]):
         """T, where it was given."""
         alias = getattr(self, "__orig_class__", None)
         return None if alias is None else alias.__args__[0]
+
+    def _value(self, outcome: dict[str, Any]) -> T_co:
+        if on_consumed := vars(self).pop("_on_consumed", None):
+            on_consumed()
+        return super()._value(outcome)
 
     def _decode(self, value: dict[str, Any] | None) -> T_co:
         answer = _codec.plain(value)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import datetime
+import functools
 import hashlib
+import itertools
 import json
 import sys
 from collections.abc import Mapping
@@ -19,6 +21,8 @@ if TYPE_CHECKING:
     from coflux._options import Tags
 
 T = TypeVar("T")
+
+_WARNING = 4  # log level
 
 _PRIMITIVES: dict[Any, dict[str, str]] = {
     str: {"type": "string"},
@@ -41,6 +45,9 @@ class Prompt(Generic[T]):
     actions: the labels of the two buttons, to answer and to decline.
     schema: a JSON Schema instead of a model, as a dict or a text. With neither, every answer is accepted.
     requires: tags that are shown with the question. They are not enforced.
+    reuse_answer: whether equal questions of a run share one answer. Pass False if the answer guards
+        an effect or is asked for in a loop: then each ask is a new question. A step that starts
+        again still finds the answers that it already got.
     """
 
     def __init__(
@@ -52,7 +59,11 @@ class Prompt(Generic[T]):
         actions: tuple[str, str] | None = None,
         schema: Mapping[str, Any] | str | None = None,
         requires: Tags | None = None,
+        reuse_answer: bool = True,
     ) -> None:
+        if not isinstance(reuse_answer, bool):
+            raise TypeError(f"reuse_answer must be True or False, not {reuse_answer!r}")
+        self._reuse_answer = reuse_answer
         self._template = template
         self._model: Any = model
         self._title = title
@@ -63,12 +74,14 @@ class Prompt(Generic[T]):
         self._initial: dict[str, Any] = {}  # as it is sent: nothing, or the value under its name
 
     def submit(self, **placeholders: object) -> Input[T]:
-        """Asks, and returns a handle at once. Equal questions in one run are asked once."""
+        """Asks, and returns a handle at once. Equal questions in one run are asked once, unless reuse_answer is False."""
         context = _context.current()
         values = {name: context.serialize(value, keyed=True, shown=True) for name, value in placeholders.items()}
         params: dict[str, object] = {"template": self._template, "key": self._key or self._default_key({name: _content(value) for name, value in values.items()})}
+        if not self._reuse_answer:
+            params["unshared"] = True
         # Without values, the key is the same in all formats. Outside of runs, values are not encoded, and no question was asked before.
-        if self._key is None and values and all("type" in value for value in values.values()):
+        elif self._key is None and values and all("type" in value for value in values.values()):
             former = {name: _former_object(placeholders[name]) or _former_content(value) for name, value in values.items()}
             params["former_key"] = self._default_key(former)
         for name, value in (
@@ -81,9 +94,16 @@ class Prompt(Generic[T]):
             if value:
                 params[name] = value
         params.update(self._initial)
-        made: str = context.ask("submit_input", params)["input_id"]
+        reply = context.ask("submit_input", params)
         generic: Any = Input
-        return (generic if self._model is None else generic[self._model])(made)  # type: ignore[no-any-return]
+        handle: Input[T] = (generic if self._model is None else generic[self._model])(reply["input_id"])
+        if not _context.active():
+            return handle  # outside of a run, every ask is a new question
+        if self._reuse_answer:
+            handle._on_consumed = functools.partial(_count_use, context, handle.id, self._title or self._template)
+        elif not reply.get("unshared"):
+            raise RuntimeError("this node does not support reuse_answer=False: upgrade it to version 0.2.0 or newer")
+        return handle
 
     def __call__(self, **placeholders: object) -> T:
         """Asks and waits for the answer."""
@@ -136,6 +156,24 @@ class Prompt(Generic[T]):
         if self._actions is not None:
             digest.update(json.dumps(self._actions).encode())
         return digest.hexdigest()[:16]
+
+
+def _count_use(context: _context.Context, input_id: str, question: str) -> None:
+    """Counts an ask that has consumed an answer, and warns about the second one."""
+    # The items of a batch are separate calls, which may share an answer as steps do.
+    if context.together or not context.speaks() or next(context.answers.setdefault(input_id, itertools.count(1))) != 2:
+        return
+    try:
+        if context.ask("submit_input", {"reused": input_id}).get("warned"):
+            return
+    except RuntimeError:
+        pass  # an older leader does not record warnings
+    context.log(
+        _WARNING,
+        "This step asked {question} again and got the same answer ({input}), because equal questions of a run share "
+        "one answer. To ask each time, use Prompt(..., reuse_answer=False). To use one answer twice, keep it in a variable.",
+        {"question": question[:200], "input": input_id},
+    )
 
 
 def _labels(respond: str, dismiss: str) -> list[str]:

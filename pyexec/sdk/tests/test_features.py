@@ -54,6 +54,28 @@ class PromptTest(EngineTest):
             "initial": {"x": 1},
         })
 
+    def test_unshared_answers(self):
+        prompt = cf.Prompt("{a}", reuse_answer=False).with_actions("a", "b")
+        with self.assertRaisesRegex(RuntimeError, "does not support reuse_answer=False"):
+            prompt.submit(a=1)
+        self.answers["submit_input"] = lambda params: {"input_id": "R/i1", "unshared": True}
+        prompt.submit(a=1)
+        self.assertEqual([(sent["unshared"], "former_key" in sent) for sent in self.sent("submit_input")], [(True, False)] * 2)
+        with self.assertRaisesRegex(TypeError, "must be True or False"):
+            cf.Prompt("t", reuse_answer="no")
+
+    def test_an_answer_that_is_consumed_twice_warns_once(self):
+        self.answers["select"] = lambda params: outcome(value=True)
+        prompt = cf.Prompt("t")
+        prompt.submit()
+        handle = prompt.submit()
+        handle.result(), handle.result(), handle.poll()
+        self.assertEqual(self.sent("log"), [])
+        prompt(), prompt(), prompt()
+        [warning] = self.sent("log")
+        self.assertEqual(warning["level"], 4)
+        self.assertIn("reuse_answer=False", warning["template"])
+
     def test_copies(self):
         prompt = cf.Prompt("t")
         prompt.with_key("k").with_actions("a", "b").with_requires({"x": True}).with_initial(None).submit()
