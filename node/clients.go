@@ -41,6 +41,7 @@ func newAPI(n *Node) *api.Server {
 		Blobs:          n.blobs,
 		Secrets:        n.keys.Vault,
 		Project:        n.cfg.Project,
+		HashSeed:       n.hashSeed,
 		StoreValue:     agent.Values{Blobs: n.blobs}.Text,
 		ReadsStream:    n.readsStream,
 		Looks:          n.looks,

@@ -121,6 +121,7 @@ func (n *Node) openLeader() {
 		HandOver:   n.host.TransferLeadershipTo,
 		Vault:      n.keys.Vault,
 		ValuesKeys: func() []byte { return bytes.Join(n.keys.Secrets().Keys("values"), nil) },
+		HashSeed:   n.hashSeed,
 		Jobs: func() []func(context.Context) {
 			return []func(context.Context){n.removal.Run, n.blobJobs.Collect, n.blobJobs.Sync}
 		},

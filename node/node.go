@@ -141,6 +141,7 @@ func (n *Node) Start(ctx context.Context) error {
 	n.http.Handler = keys.BehindProxy(n.cfg.BehindProxy, n.http.Handler)
 	n.serve(n.http, clients)
 	if n.pool != nil {
+		n.pool.SetHashSeed(n.hashSeed()) // if it is known already, no fork server has to start twice
 		if err := n.modules.Start(ctx, run, member); err != nil {
 			return err
 		}

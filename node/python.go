@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 	"time"
@@ -22,6 +23,9 @@ type python struct {
 
 // boot marks the processes of this start.
 func (n *Node) boot() string { id := n.dir.Identity(); return id.NodeID + "/" + id.Boot }
+
+// hashSeed returns the PYTHONHASHSEED of the mesh, or 0 until the node has joined one.
+func (n *Node) hashSeed() uint32 { return pyexec.HashSeedOf(n.host.ClusterID()) }
 
 // newModules makes the part that serves code. Without Python, it only reads the manifests of other nodes.
 func (n *Node) newModules() *modules.Modules {
@@ -70,6 +74,7 @@ func (n *Node) openAgent() (err error) {
 	n.agent = agent.New(agent.Config{
 		Open:           session,
 		Runner:         n.pool,
+		UseHashSeed:    func(seed uint32) { n.pool.SetHashSeed(cmp.Or(seed, n.hashSeed())) },
 		GPUs:           gpus,
 		Values:         agent.Values{Blobs: n.blobs, Inline: n.cfg.Threshold(), User: n.pool.User()},
 		Lines:          n.logs,

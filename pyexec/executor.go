@@ -413,9 +413,9 @@ func (e *executor) giveBack(s supervisor.ExitStatus) {
 // job, because its modules are imported in the node's environment.
 func (e *executor) spec(from uint64, files []*os.File) supervisor.Spec {
 	py := e.server.py
-	s := supervisor.Spec{Argv: py.command("execute"), Env: py.env, Dir: py.dir, Files: files, From: from}
+	s := supervisor.Spec{Argv: py.command("execute"), Env: e.pool.environment(py), Dir: py.dir, Files: files, From: from}
 	if py.foreign {
-		s.Env = append(slices.Clone(py.env), "TMPDIR="+e.temp.path)
+		s.Env = append(slices.Clone(s.Env), "TMPDIR="+e.temp.path)
 	}
 	return s
 }

@@ -229,7 +229,7 @@ func (p *Pool) startServer(fs *forkServer) {
 	}
 	sup := p.supervisor
 	var id uint64
-	id, err := sup.StartForkServer(fs.py.command(words...), fs.py.env, fs.py.dir, func(event supervisor.ForkServerEvent, text string) {
+	id, err := sup.StartForkServer(fs.py.command(words...), p.environment(fs.py), fs.py.dir, func(event supervisor.ForkServerEvent, text string) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.supervisor == sup && fs.id == id {

@@ -41,9 +41,10 @@ type Pool struct {
 	log      hclog.Logger
 	null     *os.File
 
-	groups confine.Groups // of executors; from Start on
-	quick  sync.Map       // see isQuick
-	until  atomic.Int64   // see AliveUntil
+	groups   confine.Groups // of executors; from Start on
+	quick    sync.Map       // see isQuick
+	until    atomic.Int64   // see AliveUntil
+	hashSeed atomic.Uint32  // see SetHashSeed; written with mu held
 
 	wg    sync.WaitGroup // executors and starts
 	area  area

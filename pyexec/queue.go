@@ -123,11 +123,11 @@ func (p *Pool) startIn(fs *forkServer, n int) {
 		if fs.state != serverUp {
 			from = 0
 		}
-		go p.startOne(p.supervisor, p.seq, fs, from)
+		go p.startOne(p.supervisor, p.seq, fs, from, p.hashSeed.Load())
 	}
 }
 
-func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, from uint64) {
+func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, from uint64, hashSeed uint32) {
 	defer p.wg.Done()
 	p.wg.Add(1) // until onExit
 	e, err := startExecutor(p, sup, seq, fs, from)
@@ -142,7 +142,7 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, from
 	var failed *execution
 	var lost []*execution
 	switch {
-	case err == nil && p.state == stateRunning && p.supervisor == sup && !fs.closed:
+	case err == nil && p.state == stateRunning && p.supervisor == sup && !fs.closed && p.hashSeed.Load() == hashSeed:
 		fs.idle = append(fs.idle, e)
 		p.match()
 		p.trimPlain()

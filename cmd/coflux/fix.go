@@ -113,6 +113,9 @@ func (b *workbench) connect(ctx context.Context, a *app) (*client.Client, string
 // debug runs the step in the foreground. Ctrl-C belongs to the debugger, so it does not end the process from here.
 func (b *workbench) debug(a *app) error {
 	cmd := exec.Command(b.Python, filepath.Join(b.dir, debugScript))
+	if b.HashSeed != 0 && os.Getenv("PYTHONHASHSEED") == "" {
+		cmd.Env = append(os.Environ(), fmt.Sprint("PYTHONHASHSEED=", b.HashSeed))
+	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, a.stdout, a.stderr
 	if a.password != nil { // there is a terminal
 		cmd.Args, cmd.Stdin, cmd.Stdout, cmd.Stderr = append(cmd.Args, "--pdb"), os.Stdin, os.Stdout, os.Stderr

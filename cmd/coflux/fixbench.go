@@ -30,6 +30,7 @@ type workbench struct {
 	Step      string `json:"step"`
 	Workspace string `json:"workspace"`
 	Python    string `json:"python"`
+	HashSeed  int64  `json:"hashSeed,omitempty"` // the PYTHONHASHSEED of the mesh; 0 if unknown
 	// Code is where the project is, and Path where its modules are. They are relative to the folder if the code was fetched.
 	Code string   `json:"code"`
 	Path []string `json:"path"`

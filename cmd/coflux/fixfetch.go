@@ -236,6 +236,7 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("failed to get the values of the step: %w", err)
 	}
+	f.HashSeed = doc.Value.HashSeed
 	all := slices.Concat(doc.Value.Arguments, slices.Collect(maps.Values(doc.Value.Results)))
 	for _, call := range doc.Value.Calls {
 		all = append(append(all, call.Arguments...), call.Result)

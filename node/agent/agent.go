@@ -46,6 +46,8 @@ type Config struct {
 	Open   scheduler.OpenSession
 	Runner Runner
 	Values Values
+	// UseHashSeed receives Welcome.HashSeed before any execution is assigned. It may be nil.
+	UseHashSeed func(uint32)
 	// GPUs are the names of those that Open offers.
 	GPUs []string
 	// Lines takes lines, Points takes points and definitions.
@@ -281,6 +283,9 @@ func (a *Agent) converse(ctx context.Context) error {
 		return err
 	}
 	defer a.parted(s)
+	if a.UseHashSeed != nil {
+		a.UseHashSeed(frames[0].Welcome.HashSeed)
+	}
 	renewing, stop := context.WithCancel(ctx)
 	defer stop()
 	go a.renew(renewing, s)

@@ -117,6 +117,9 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) error {
 	}
 	g := gatherer{v: v, run: run, doc: client.StepValues{Module: step.Module, Target: step.Target, Outside: latest.Tier == state.TierRoot || step.Edited, Items: step.Items,
 		ScheduledAt: run.ScheduledAt, Zone: run.Zone, Calls: []client.FinishedCall{}, Results: map[string]client.ExactValue{}}}
+	if s.HashSeed != nil {
+		g.doc.HashSeed = int64(s.HashSeed())
+	}
 	g.doc.Arguments = g.values(step.Arguments)
 	for _, child := range newChildDocs(v, latest.ID()) {
 		id, _ := state.ParseStepID(child.StepID)

@@ -32,6 +32,8 @@ type Config struct {
 	Secrets Secrets
 	// Project is the one of requests that name none.
 	Project string
+	// HashSeed returns the PYTHONHASHSEED of the mesh. It may be nil.
+	HashSeed func() uint32
 	// StoreValue makes a value of a JSON text: a small one as it is, a large one as a blob that is stored on return.
 	StoreValue func(ctx context.Context, json []byte) (state.Value, error)
 	// ReadsStream says that a client wants an item of a stream, until the returned function is called. Only the leader can tell the task, so the

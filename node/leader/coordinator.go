@@ -64,6 +64,8 @@ type Config struct {
 	Vault *vault.Vault
 	// ValuesKeys gives the keys that Welcome has.
 	ValuesKeys func() []byte
+	// HashSeed returns Welcome.HashSeed. It may be nil.
+	HashSeed func() uint32
 	// Jobs are the jobs of other packages that this node has while it leads. Each one gets a context that ends with the lead. It may be nil.
 	Jobs func() []func(context.Context)
 }

@@ -82,6 +82,9 @@ func (l *leader) hello(ctx context.Context, s wire.Conn) (h *wire.Hello, rest []
 	}
 	view := l.Store.View()
 	welcome := &wire.Welcome{Term: l.term}
+	if l.HashSeed != nil {
+		welcome.HashSeed = l.HashSeed()
+	}
 	if row := view.Session(h.Open.Session); row != nil {
 		welcome.Workspace, welcome.LeaseMS = row.Workspace, row.Lease
 	}

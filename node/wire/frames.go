@@ -118,6 +118,8 @@ type Welcome struct {
 	LeaseMS int64 `codec:"l"`
 	// ValuesKeys, of 32 bytes each, are for values that have a secret: the first encrypts them, and all of them open them.
 	ValuesKeys []byte `codec:"k,omitempty"`
+	// HashSeed is the PYTHONHASHSEED of the mesh; 0 from an older leader.
+	HashSeed uint32 `codec:"hs,omitempty"`
 }
 
 // Assign gives an execution to the agent.

@@ -104,16 +104,17 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	w.metrics = logs.NewRemoteQueue(logs.GatherMetrics, cfg.Client.PostMetrics, logger)
 	blobs := workerBlobs{blob.NewMesh(blob.Config{Self: w.id, Local: w.local, Peers: remoteBlobs{cfg.Client}, Log: logger}), w.local, cfg.Client}
 	w.agent = agent.New(agent.Config{
-		Open:     session,
-		Runner:   w.pool,
-		GPUs:     gpus,
-		Values:   agent.Values{Blobs: blobs, Inline: cfg.Threshold(), User: w.pool.User()},
-		Lines:    w.logs,
-		Points:   w.metrics,
-		Log:      logger.Named("agent"),
-		Clock:    clock.Boot,
-		Dial:     w.dial,
-		Announce: w.tellSupervisor,
+		Open:        session,
+		Runner:      w.pool,
+		UseHashSeed: w.pool.SetHashSeed,
+		GPUs:        gpus,
+		Values:      agent.Values{Blobs: blobs, Inline: cfg.Threshold(), User: w.pool.User()},
+		Lines:       w.logs,
+		Points:      w.metrics,
+		Log:         logger.Named("agent"),
+		Clock:       clock.Boot,
+		Dial:        w.dial,
+		Announce:    w.tellSupervisor,
 	})
 	return w, nil
 }

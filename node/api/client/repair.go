@@ -58,6 +58,8 @@ type StepValues struct {
 	Calls   []FinishedCall        `json:"calls"`
 	Results map[string]ExactValue `json:"results"`
 	Cut     bool                  `json:"cut"` // there are more than these
+	// HashSeed is the PYTHONHASHSEED of the mesh, unless the environment of a node sets one.
+	HashSeed int64 `json:"hashSeed,omitempty"`
 }
 
 // FinishedCall is a call with its result.

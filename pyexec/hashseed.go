@@ -1,0 +1,53 @@
+package pyexec
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"os"
+	"slices"
+	"strconv"
+)
+
+// HashSeedOf derives the PYTHONHASHSEED of a mesh from its cluster id, which is random and stored.
+// It returns 0, for no seed, if the id is empty. Runs in flight depend on this function: changing
+// it changes the order of their sets.
+func HashSeedOf(clusterID string) uint32 {
+	if clusterID == "" {
+		return 0
+	}
+	sum := sha256.Sum256([]byte("PYTHONHASHSEED " + clusterID))
+	return max(1, binary.BigEndian.Uint32(sum[:]))
+}
+
+// SetHashSeed makes later executions run with the given PYTHONHASHSEED, so that a set has the same
+// order on every node. Python reads the seed at startup, so fork servers and idle executors with
+// another seed are replaced. It does nothing if seed is 0 or the user has set the variable.
+func (p *Pool) SetHashSeed(seed uint32) {
+	if seed == 0 || os.Getenv("PYTHONHASHSEED") != "" {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.hashSeed.Swap(seed) == seed || p.state != stateRunning {
+		return
+	}
+	p.dropReusable(func(*executor) bool { return true })
+	for _, fs := range slices.Concat(p.plain, p.recent) {
+		if fs.state == serverOff || fs.state == serverCold {
+			p.killIdle(fs)
+			continue
+		}
+		p.stopServer(fs, serverDown)
+		p.startServer(fs)
+	}
+	p.reassign()
+}
+
+// environment returns the variables with which executors and fork servers of an interpreter start.
+func (p *Pool) environment(py *python) []string {
+	seed := p.hashSeed.Load()
+	if seed == 0 {
+		return py.env
+	}
+	return append(slices.Clip(py.env), "PYTHONHASHSEED="+strconv.FormatUint(uint64(seed), 10))
+}

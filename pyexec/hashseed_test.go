@@ -1,0 +1,46 @@
+package pyexec
+
+import (
+	"os"
+	"testing"
+)
+
+// A node learns the seed when it joins, by which time its fork servers and idle executors exist.
+func TestHashSeedReplacesRunningProcesses(t *testing.T) {
+	if os.Getenv("PYTHONHASHSEED") != "" {
+		t.Skip("the environment sets the seed")
+	}
+	eachWay(t, func(t *testing.T, way func(*Config)) {
+		e := newEngine(t, func(c *Config) { way(c); c.Modules = []string{"hashes"} })
+		hashed := func() string {
+			return string(e.start(Job{Module: "hashes", Target: "hashed"}).wait(t).res.Value.Value)
+		}
+		var got []string
+		for _, seed := range []uint32{7, 8, 7} {
+			e.pool.SetHashSeed(seed)
+			got = append(got, hashed())
+		}
+		if e.pool.cfg.Executor == "fork" && len(e.pool.forkServers) > 0 {
+			e.imported()
+		}
+		if again := hashed(); got[0] == got[1] || got[0] != got[2] || got[0] != again {
+			t.Errorf("with the seeds 7, 8, 7 and 7, the hashes are %v and %s", got, again)
+		}
+	})
+}
+
+func TestHashSeedOfTheUserWins(t *testing.T) {
+	t.Setenv("PYTHONHASHSEED", "0")
+	p := &Pool{}
+	p.SetHashSeed(7)
+	if env := p.environment(&python{}); len(env) > 0 {
+		t.Errorf("executors get %v", env)
+	}
+}
+
+func TestHashSeedOfNeverChanges(t *testing.T) {
+	t.Parallel()
+	if none, got := HashSeedOf(""), HashSeedOf("mesh"); none != 0 || got != 3392821598 {
+		t.Errorf("the seeds are %d and %d", none, got)
+	}
+}

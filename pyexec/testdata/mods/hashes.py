@@ -1,0 +1,6 @@
+from coflux import task
+
+
+@task
+def hashed():
+    return hash("coflux")
