@@ -59,6 +59,8 @@ type SubmitRequest struct {
 	Options json.RawMessage `json:"-"`
 	// Fields names what the call of a workflow says, so that null can turn off what is registered.
 	Fields []string `json:"-"`
+	// Item is set for an item of a map that was in a batch before.
+	Item *ItemRequest `json:"item"`
 }
 
 // SubmitReply names the execution that was created or found.

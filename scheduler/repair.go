@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -66,6 +67,7 @@ func (r *RepairStep) decide(d *decision) (Answer, error) {
 		if i == 0 {
 			r.dropAdded(d, &step, old)
 			repair = r.mend(&step)
+			d.keepOutOfBatches(&step)
 		}
 		d.Put(&step)
 		e := d.nextByHand(&step, old)
@@ -146,7 +148,8 @@ func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 	case utf8.RuneCountInString(r.Note) > maxNote:
 		return refuse(CodeBadRequest, "a note has at most %d characters", maxNote)
 	case r.byHand() && step.Items > 0:
-		return refuse(CodeBadRequest, "step %s is a batch of %d calls, which cannot be given arguments or a result by hand", r.Step, step.Items)
+		return &Error{Code: CodeBadRequest, Message: fmt.Sprintf("step %s is a batch of %d calls, which cannot be given arguments or a result by hand", r.Step, step.Items),
+			Hint: "an item that has failed in it has a step of its own: repair that one"}
 	case called != nil && Outcome(&d.View, first.ID()) == nil:
 		return refuse(CodeBadRequest, "step %s goes on as run %s: repair %[2]s:1 instead", r.Step, called.Run)
 	}

@@ -24,6 +24,8 @@ type SubmitStep struct {
 	Equal int
 	// Streams is how it writes its streams, as in state.Step.
 	Streams string
+	// Item is set for an item of a map that was in a batch before.
+	Item *ItemCall `codec:",omitempty"`
 }
 
 // CallOptions are what only calls can say, and submissions cannot. The agent reads them straight from what Python sends, by the names in JSON.
@@ -54,6 +56,10 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	if h := d.Hit(parent.ID(), r.Number); h != nil {
 		return foundAnswer(h.Execution, r), nil
 	}
+	if err != nil {
+		return Answer{}, err
+	}
+	r, item, err := d.itemOf(parent, r)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -89,6 +95,9 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	}
 	run := *d.Run(parent.Run)
 	key, requires := d.memoKey(&run, parent, r), r.Requires
+	if item.failed() {
+		key = item.key()
+	}
 	if r.SameNode {
 		requires = onNodeOf(parent, requires)
 		if key != "" && !r.Once {
@@ -101,6 +110,9 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		if found == nil {
 			found = d.memoised(parent, key, own, arguments)
 		}
+		if found == nil && !item.failed() && item.key() != "" { // the task may have had no retries before
+			found = d.memoised(parent, item.key(), own, arguments)
+		}
 		if found != nil {
 			if own {
 				found = firstAttempt(&d.View, found) // as the call was answered, so that handles passed on are equal again
@@ -110,10 +122,14 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	} else if found := d.repairedFor(parent, r, arguments); found != nil {
 		return d.hit(parent, r, found), nil
 	}
+	stands := d.failureStands(item, parent)
+	if stands && item.Unrecorded {
+		return foundAnswer(item.Batch, r), nil
+	}
 	run.Steps++
 	step := &state.Step{
 		Run: run.ID, Number: run.Steps, Module: r.Module, Target: r.Target, Type: r.Type, Parent: parent.ID().String(),
-		Request: r.Number, Group: r.Group, Arguments: arguments, CreatedAt: d.now, Requires: requires,
+		Request: r.Number, Group: r.Group, Arguments: arguments, CreatedAt: d.now, Requires: requires, Item: item.row(),
 		MemoKey: key, Once: r.Once, Items: r.Items, Streams: r.Streams, Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow), Memo: r.Options.Memo,
 	}
 	if err := setOptions(step, r.Options); err != nil {
@@ -124,7 +140,11 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	if key != "" && run.Durable && r.Memo == nil {
 		d.inherit(step, parent.Workspace)
 	}
-	d.queue(d.newAttempt(step, parent.Workspace, 1, state.TierChild), step.Delay)
+	if first := d.newAttempt(step, parent.Workspace, 1, state.TierChild); stands {
+		d.recordFailure(item, first)
+	} else {
+		d.queue(first, step.Delay)
+	}
 	return childAnswer(step), nil
 }
 

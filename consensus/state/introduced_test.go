@@ -14,6 +14,7 @@ import (
 // Older versions preserve fields that they do not know.
 var kept = []string{
 	"inputs ReusedBy",
+	"steps Item",
 }
 
 // testdata/fields.baseline lists the fields of all rows as of the released schema. A later field

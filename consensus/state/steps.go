@@ -61,6 +61,16 @@ type Step struct {
 	Streams string `codec:"sm,omitempty"`
 	// Edited says that a person has replaced arguments, so annotations say what they become.
 	Edited bool `codec:"~e,omitempty"`
+	// Item is set if the step stands for an item of a map that was in a batch before.
+	Item *Item `codec:"~i,omitempty"`
+}
+
+// Item says where an item of a map was called first.
+type Item struct {
+	// Batch is the number of the batch's step.
+	Batch int `codec:"b"`
+	// Index is the item's position in the map, from 0.
+	Index int `codec:"i"`
 }
 
 // Cache of a step, as it was configured.

@@ -34,6 +34,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 			}
 			r.Arguments = append(r.Arguments, arg)
 		}
+		r.Item = e.itemCall(req.Item)
 		e.count(r)
 		e.calling(1)
 		e.ask(r, func(p scheduler.Reply) {
@@ -70,7 +71,7 @@ func (e *execution) calling(change int) {
 
 // count numbers the equal calls of an execution in a durable run, so that each of them finds its own earlier result.
 func (e *execution) count(r *scheduler.SubmitStep) {
-	if !e.assign.RunDurable {
+	if !e.assign.RunDurable || r.Type == scheduler.TypeItem {
 		return
 	}
 	if e.equal == nil {

@@ -34,6 +34,7 @@ type stepDoc struct {
 	Recurrent   bool                          `json:"recurrent"`
 	Durable     bool                          `json:"durable,omitempty"`
 	Items       int                           `json:"items,omitempty"` // how many calls it makes, one after the other, if it is a batch of task.map()
+	Item        *client.BatchItem             `json:"item,omitempty"`  // set if it stands for an item that was in a batch before
 	Timeout     int64                         `json:"timeout"`         // of each attempt, ms; 0 = none
 	Requires    map[string][]string           `json:"requires"`        // tags that the node has to provide
 	CreatedAt   int64                         `json:"createdAt"`
@@ -170,7 +171,7 @@ func newStepDoc(v *state.View, run seenRun, s *state.Step, why reasons) *stepDoc
 	doc := &stepDoc{
 		StepNumber: s.Number, Module: s.Module, Target: s.Target, ParentID: client.OrNil(s.Parent), Arguments: []*valueDoc{},
 		CacheConfig: newCache(s.Cache), CacheKey: keyStart(s.CacheKey), MemoKey: keyStart(s.MemoKey), Retries: newRetries(s.Retries),
-		Timeout: s.Timeout, Requires: requiredTags(v, s.Requires), Recurrent: s.Recurrent, Durable: s.Durable, Items: s.Items, CreatedAt: s.CreatedAt,
+		Timeout: s.Timeout, Requires: requiredTags(v, s.Requires), Recurrent: s.Recurrent, Durable: s.Durable, Items: s.Items, Item: newBatchItem(s), CreatedAt: s.CreatedAt,
 		Executions: map[string]*executionDoc{}, Streams: map[string]client.StreamFacts{},
 	}
 	for i := range s.Arguments {
@@ -194,6 +195,13 @@ func newStepDoc(v *state.View, run seenRun, s *state.Step, why reasons) *stepDoc
 		}
 	}
 	return doc
+}
+
+func newBatchItem(s *state.Step) *client.BatchItem {
+	if s.Item == nil {
+		return nil
+	}
+	return &client.BatchItem{Batch: s.Item.Batch, Index: s.Item.Index}
 }
 
 func newCache(c *state.Cache) *client.Cache {
@@ -223,7 +231,7 @@ func newExecutionDoc(v *state.View, e *state.Execution) *executionDoc {
 	}
 	if by, version := v.DeployedAs(e.Workspace, e.Code); version != nil {
 		doc.Deployment = &client.Deployed{Name: by.Name, Version: version.Number, By: version.By, At: version.At}
-	} else if e.Code == "" && e.Session != "" {
+	} else if e.Code == "" && e.Node != "" {
 		doc.Files = e.Files[:min(len(e.Files), 10)]
 	}
 	for g := range v.Groups(e.ID()) {

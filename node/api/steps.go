@@ -52,14 +52,15 @@ type shortStep struct {
 	Module string `json:"module"`
 	Target string `json:"target"`
 	// Arguments are those of the call, in short: `30, "eu"`. A batch has none.
-	Arguments string         `json:"arguments,omitempty"`
-	Parent    int            `json:"parent,omitempty"`   // the number of the step that called it
-	RerunAt   int64          `json:"rerunAt,omitempty"`  // of step 1: when a person has last run the workflow again, ms
-	RerunBy   string         `json:"rerunBy,omitempty"`  // who that was
-	WaitedMs  int64          `json:"waitedMs,omitempty"` // of step 1: for how long nothing of the run was done, as in the list of runs
-	Items     int            `json:"items,omitempty"`    // how many calls it makes, one after the other, if it is a batch of task.map()
-	Uses      []int          `json:"uses,omitempty"`     // the numbers of steps whose results are among its arguments, at most 100
-	Attempts  []shortAttempt `json:"attempts"`           // the latest one last
+	Arguments string            `json:"arguments,omitempty"`
+	Parent    int               `json:"parent,omitempty"`   // the number of the step that called it
+	RerunAt   int64             `json:"rerunAt,omitempty"`  // of step 1: when a person has last run the workflow again, ms
+	RerunBy   string            `json:"rerunBy,omitempty"`  // who that was
+	WaitedMs  int64             `json:"waitedMs,omitempty"` // of step 1: for how long nothing of the run was done, as in the list of runs
+	Items     int               `json:"items,omitempty"`    // how many calls it makes, one after the other, if it is a batch of task.map()
+	Item      *client.BatchItem `json:"item,omitempty"`     // set if it stands for an item that was in a batch before
+	Uses      []int             `json:"uses,omitempty"`     // the numbers of steps whose results are among its arguments, at most 100
+	Attempts  []shortAttempt    `json:"attempts"`           // the latest one last
 	// Streams that it writes, by id: open, paused, or why they have ended.
 	Streams map[string]string `json:"streams,omitempty"`
 }
@@ -214,7 +215,7 @@ func usesOf(s *state.Step) (uses []int) {
 var streamHandle = regexp.MustCompile(`"type": ?"stream", ?"id": ?"([^"]+)"`)
 
 func newShortStep(v *state.View, run seenRun, s *state.Step, why reasons) shortStep {
-	doc := shortStep{Module: s.Module, Target: s.Target, Items: s.Items, Uses: usesOf(s), Attempts: []shortAttempt{}, Streams: map[string]string{}}
+	doc := shortStep{Module: s.Module, Target: s.Target, Items: s.Items, Item: newBatchItem(s), Uses: usesOf(s), Attempts: []shortAttempt{}, Streams: map[string]string{}}
 	if parent, ok := state.ParseExecutionID(s.Parent); ok {
 		doc.Parent = parent.Step
 	}

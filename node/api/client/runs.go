@@ -42,6 +42,14 @@ type Step struct {
 	// Streams that it has written, by id, and Checkpoints that its next attempt would find, by name.
 	Streams     map[string]StreamFacts `json:"streams"`
 	Checkpoints map[string]Value       `json:"checkpoints"`
+	// Item is set if the step stands for an item of a map that was in a batch before.
+	Item *BatchItem `json:"item,omitempty"`
+}
+
+// BatchItem says where an item of a map was called first.
+type BatchItem struct {
+	Batch int `json:"batch"` // the number of the batch's step
+	Index int `json:"index"` // the item's position in the map, from 0
 }
 
 // Retries of a step; Limit nil = any number.

@@ -86,15 +86,16 @@ class Alone(BaseException):
 
 def run(context: Context, target: _target.Target[..., Any], items: Sequence[Any], settings: dict[str, Any]) -> dict[str, object]:
     """Makes the calls and gives the wire value of what came of them. With "seconds" in the settings, it begins no call after that time;
-    with "single", each item is the one argument of its call.
+    with "single", each item is the one argument of its call; "alone" lists the positions of items that it leaves to steps of their own.
 
     What it returns names all results in order, and by position how the other calls have ended, in the form in which select gives outcomes.
     """
     context.together = True
     calls = _Calls(context, target, settings.get("first", 0), settings.get("timeout"))
     seconds, single = settings.get("seconds"), settings.get("single")
-    for packed in items:
-        calls.make([packed] if single else packed)
+    alone = settings.get("alone", ())
+    for position, packed in enumerate(items):
+        calls.make([packed] if single else packed, position in alone)
         if seconds is not None and (time.monotonic() - calls.began >= seconds or calls.size > LARGE):
             break
     return calls.end()
@@ -117,11 +118,13 @@ class _Calls:
         if timeout:
             start_new_thread(self._watch, ())
 
-    def make(self, packed: Sequence[Any]) -> None:
+    def make(self, packed: Sequence[Any], alone: bool) -> None:
         """One call, which finds the process as it was before the first one, but for what the code itself keeps."""
         self._tidy()
         value, size, failure = None, 0, None
         try:
+            if alone:
+                raise Alone
             packed = [_separate(argument)[0] for argument in packed]
             value = copy_context().run(_target.run, self._target.fn, *self._target.parameters.unpack(self._target.name, packed))
             self._context.settle()

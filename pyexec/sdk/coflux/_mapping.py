@@ -19,7 +19,7 @@ from _queue import Empty, SimpleQueue
 from _thread import allocate_lock, start_new_thread
 from collections import deque
 
-from coflux import _batch, _context, _errors, _handles, _script
+from coflux import _batch, _context, _errors, _items, _script
 from coflux._channel import Disconnected
 from coflux._sizes import MAPS, Sizes
 
@@ -48,9 +48,8 @@ MEMORY = 128 << 20  # bytes that these take, about
 BATCH = 10_000  # items in a step
 SECONDS = 1.0  # that a batch is to take
 LONGEST = 3.0  # times as long, it begins no further call
+GRACE = 2.0  # seconds that a map which raises waits for its other batches, to give their failed items steps
 MANY = 1000  # After so many steps batches take longer and longer, because each step takes some kB on each node until the run is over.
-
-_NOTHING = object()
 
 
 class _Part:
@@ -83,6 +82,8 @@ class Mapping:
         if not self._alone:
             self._batched = target._with(retries=0)
             self._retried = _batch.once_less(target)
+        self._failed = _items.FailedItems(target)
+        self._repaired = _items.repaired(target)
         self._taken = self._made = self._closed = 0  # items; steps that were submitted, and that are over
         self._size, self._pace = 1 if self._alone else chunksize or 1, 0.0  # seconds for an item
         self._parts: deque[_Part] = deque()
@@ -255,6 +256,8 @@ class Mapping:
         settings: dict[str, object] = {"first": part.first}
         if len(part.items[0]) == 1 and self._target.parameters.simple:
             settings["single"] = True
+        if alone := [index - part.first for index in self._repaired if 0 <= index - part.first < len(part.items)]:
+            settings["alone"] = alone
         if not self._chunksize:
             settings["seconds"] = LONGEST * part.seconds
         target = self._batched
@@ -316,22 +319,66 @@ class Mapping:
         if self._steps < SLOTS and self._closed >= KNOWN:  # now it is known how much a batch can take, so many may be under way
             self._widen(SLOTS)
         self._continue(part, done)
-        again: dict[int, _Part] = {}
-        for position, failure in failures.items():
-            alone = failure["status"] == "alone"
-            if alone or self._target.options.retries is not None and failure.get("error", {}).get("retryable") is not False:
-                each = _Part(part.first + position, [part.items[position]])
-                again[position] = self._start(each, self._target if alone else self._retried)
         if not failures:
             yield from results
             return
+        again = {position: self._again(part, position, failure) for position, failure in failures.items() if not self._is_final(failure)}
+        failed = self._report(part, failures)
         for position, value in enumerate(results):
             if position in again:
                 yield from self._of(again[position])
-            elif position in failures:
-                yield self._raise(_handles._exception(failures[position]))
-            else:
-                yield value
+                continue
+            if position in failed:
+                try:
+                    value = failed[position].result()
+                except Disconnected:
+                    raise
+                except Exception as exc:
+                    value = self._raise(exc)
+            yield value
+
+    def _is_final(self, failure: dict[str, Any]) -> bool:
+        """Reports whether an item has failed in its batch, and is not retried."""
+        retried = self._target.options.retries is not None and failure.get("error", {}).get("retryable") is not False
+        return failure["status"] != "alone" and not retried
+
+    def _again(self, batch: _Part, position: int, failure: dict[str, Any]) -> _Part:
+        """Submits an item of a batch that needs a step of its own, or is retried."""
+        assert batch.handle is not None
+        part = _Part(batch.first + position, [()])
+        part.alone = True
+        target = self._target if failure["status"] == "alone" else self._retried
+        part.handle = _items.submit(target, batch.items[position], item={"batch": batch.handle.id, "index": part.first})
+        self._open.add(part)
+        return part
+
+    def _report(self, batch: _Part, failures: dict[int, dict[str, Any]]) -> dict[int, _items.FailedItem]:
+        """Gives the items that have failed for good their steps, and returns them by position."""
+        assert batch.handle is not None
+        failed = {
+            position: self._failed.submit(batch.handle.id, batch.first + position, batch.items[position], failure)
+            for position, failure in failures.items()
+            if self._is_final(failure)
+        }
+        for item in failed.values():
+            item.has_step()  # a refusal that nobody has read would fail the caller
+        return failed
+
+    def _report_rest(self) -> None:
+        """Reports the failed items of the batches whose results are not read, because the map raises."""
+        with self._turn:
+            self._ended = True
+        deadline = time.monotonic() + GRACE
+        for part in sorted(self._open, key=lambda part: part.first):
+            if part.alone or part.handle is None or self._failed.full:
+                continue
+            try:
+                if _has_ended(part.handle, deadline - time.monotonic()):
+                    self._report(part, _peek(part.handle)["failures"])
+            except Disconnected:
+                raise
+            except Exception:  # the batch has failed as a whole, which its own step shows
+                pass
 
     def _continue(self, part: _Part, done: int) -> None:
         """Submits the items that the batch had no time for, in smaller batches."""
@@ -343,6 +390,7 @@ class Mapping:
 
     def _raise(self, exc: BaseException) -> BaseException:
         if not self._return:
+            self._report_rest()
             raise exc
         return exc
 
@@ -352,9 +400,8 @@ class Mapping:
             return part.handle.result()
         patience = PATIENCE + (IMPORTS * _script.seconds() if self._shared and not self._measured else 0)
         while not self._ended and self._steps < MOST:
-            found: Any = part.handle.poll(patience, _NOTHING)
-            if found is not _NOTHING:
-                return found
+            if _has_ended(part.handle, patience):
+                break
             if self._size == 1 and (self._steps < SLOTS or self._overtaken()):
                 self._widen(min(2 * self._steps, MOST))
         return part.handle.result()
@@ -372,7 +419,7 @@ class Mapping:
             self._parts.append(part)
         middle = self._parts[len(self._parts) // 2].handle if self._parts else None
         try:
-            return middle is None or middle.poll(0, _NOTHING) is not _NOTHING
+            return middle is None or _has_ended(middle, 0)
         except Exception:
             return True
 
@@ -404,6 +451,20 @@ class Mapping:
                 handle.cancel()
         elif _context.current().speaks():
             _context.current().cancel([handle._key for handle in handles])
+
+
+def _has_ended(handle: Execution[Any], seconds: float) -> bool:
+    """Waits for a step. Unlike with poll(), a durable run does not record the outcome."""
+    return _context.current().select([handle._key], max(0, int(seconds * 1000)), False) is not None
+
+
+def _peek(handle: Execution[Any]) -> Any:
+    """Returns the result of a step that _has_ended, without recording that it was read."""
+    context = _context.current()
+    outcome = context.known(handle._key)
+    context.forget(handle._key)
+    assert outcome is not None
+    return handle._value(outcome)
 
 
 def check(target: Target[..., Any], chunksize: int | None) -> None:

@@ -1,0 +1,26 @@
+package pyexec
+
+// ItemRequest says that a call is made for an item of a map that was in a batch before. The fields
+// are those of scheduler.ItemCall.
+type ItemRequest struct {
+	Batch      string       `json:"batch"`
+	Index      int          `json:"index"`
+	Failure    *ItemFailure `json:"failure"`
+	Unrecorded bool         `json:"unrecorded"`
+}
+
+// ItemFailure is how an item ended, as the result of its batch has it.
+type ItemFailure struct {
+	Status string `json:"status"`
+	Error  struct {
+		raisedWire
+		Where string `json:"where"`
+	} `json:"error"`
+}
+
+// Result returns the failure as the result of an execution. For a timeout, Error has the message.
+func (f *ItemFailure) Result() Result {
+	failure := f.Error.failure()
+	failure.Where = f.Error.Where
+	return Result{Error: failure, Timeout: f.Status == StatusTimeout}
+}

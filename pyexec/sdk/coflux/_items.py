@@ -1,0 +1,85 @@
+"""Gives the items that have failed in a batch steps of their own, which can be rerun and repaired.
+
+The caller submits the item's call together with the failure. The scheduler creates the step as
+failed, without running it. If the caller was retried, rerun or repaired since, the item runs again
+(scheduler/items.go).
+"""
+
+from __future__ import annotations
+
+from coflux import _checkpoints, _context, _handles
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from typing import Any
+
+    from coflux._target import Target
+
+# How many failed items of one map get a step before a rerun. Each step costs memory on every node.
+MAX_RECORDED = 100
+
+
+class FailedItem:
+    """An item that has failed in a batch and has no retries left."""
+
+    def __init__(self, batch: str, failure: dict[str, Any], handle: _handles.Execution[Any] | None) -> None:
+        self._batch, self._failure, self._handle = batch, failure, handle
+
+    def has_step(self) -> bool:
+        """Waits for the scheduler's answer, and reports whether the item has a step."""
+        if self._handle is not None:
+            try:
+                if self._handle.id == self._batch:
+                    self._handle = None
+            except RuntimeError:  # an older leader refuses the call
+                self._handle = None
+        return self._handle is not None
+
+    def result(self) -> Any:
+        """Returns the result of the item's step, or raises the item's exception."""
+        if not self.has_step():
+            raise _handles._exception(self._failure)
+        assert self._handle is not None
+        try:
+            return self._handle.result()
+        finally:
+            _context.current().forget(self._handle._key)
+
+
+class FailedItems:
+    """The failed items of one map."""
+
+    def __init__(self, target: Target[..., Any]) -> None:
+        self._target = target
+        self._count = 0
+
+    @property
+    def full(self) -> bool:
+        """Whether further failures get no step."""
+        return self._count >= MAX_RECORDED
+
+    def submit(self, batch: str, index: int, args: tuple[Any, ...], failure: dict[str, Any]) -> FailedItem:
+        """Reports a failure, without waiting for the answer."""
+        unrecorded = self.full
+        self._count += 1
+        if unrecorded and _context.current().execution_id.endswith(":1"):  # a first attempt is no rerun
+            return FailedItem(batch, failure, None)
+        item = {"batch": batch, "index": index, "failure": failure, "unrecorded": unrecorded}
+        return FailedItem(batch, failure, submit(self._target, args, type="item", item=item))
+
+
+def submit(target: Target[..., Any], args: tuple[Any, ...], **params: object) -> _handles.Execution[Any]:
+    """Submits a call as Target.submit does, with more parameters for the node."""
+    context, source = _context.current(), f"{target.name}() was given"
+    packed = target.parameters.pack(target.name, args, {})
+    return target._send(context, [context.serialize(value, source, keyed=True) for value in packed], **params)
+
+
+def repaired(target: Target[..., Any]) -> list[int]:
+    """Returns the indexes of repaired items that must not run in a batch again.
+
+    A repair writes them if the caller is not durable, and so makes its batches anew.
+    """
+    name = f"_repaired:{target.module}/{target.name}"
+    return list(_checkpoints.read(name, ())) if name in _context.current().checkpoints else []

@@ -1,0 +1,122 @@
+package scheduler
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// TypeItem is the SubmitStep.Type of a call for an item that has failed in a batch. Its step is an
+// ordinary task. Older leaders refuse the type, so they never run the item a second time, and the
+// call needs no schema number.
+const TypeItem state.TargetType = "item"
+
+// ItemCall says that a call is made for an item of a map that was in a batch before.
+type ItemCall struct {
+	// Batch is the execution that the caller got for the batch.
+	Batch string
+	// Index is the item's position in the map, from 0.
+	Index int
+	// Failure is how the item ended in the batch. It is nil for a retry, which always runs.
+	Failure *state.Result `codec:",omitempty"`
+	// Unrecorded asks for no step while the failure stands. The answer then names the batch.
+	Unrecorded bool `codec:",omitempty"`
+}
+
+// batchItem is an ItemCall with its batch. The methods treat nil as an ordinary call.
+type batchItem struct {
+	*ItemCall
+	// batch is the attempt that has the batch's result.
+	batch *state.Execution
+}
+
+// itemOf checks the Item of a call, and returns the call as that of a task.
+func (d *decision) itemOf(parent *state.Execution, r *SubmitStep) (*SubmitStep, *batchItem, error) {
+	if r.Item == nil {
+		return r, nil, nil // an older node may have dropped the field: TypeItem is then refused
+	}
+	id, _ := state.ParseExecutionID(r.Item.Batch)
+	batch := d.Execution(id)
+	if batch == nil || batch.Run != parent.Run || d.Step(id.StepID()).Items == 0 {
+		return nil, nil, refuse(CodeBadRequest, "%q is not a batch of run %s", r.Item.Batch, parent.Run)
+	}
+	if f := r.Item.Failure; (f != nil) != (r.Type == TypeItem) || f != nil && !f.Type.Failed() {
+		return nil, nil, refuse(CodeBadRequest, "a call has the type %q exactly if its item has failed", TypeItem)
+	}
+	task := *r
+	task.Type = state.TypeTask
+	return &task, &batchItem{r.Item, lastAttempt(&d.View, batch)}, nil
+}
+
+// key returns the memo key of the step that a failed item gets, or "" if its batch has none. It
+// does not depend on the arguments or on the count of equal calls, so the caller's other calls
+// keep their keys whether or not the item has a step.
+func (i *batchItem) key() string {
+	if i == nil || i.batch.MemoKey == "" {
+		return ""
+	}
+	return argumentsKey(fmt.Sprintf("item %d", i.Index), i.batch.MemoKey, Params{}, nil)
+}
+
+// failed reports whether the call reports a final failure, rather than asking for a retry.
+func (i *batchItem) failed() bool { return i != nil && i.Failure != nil }
+
+// row returns Step.Item for the call.
+func (i *batchItem) row() *state.Item {
+	if i == nil {
+		return nil
+	}
+	return &state.Item{Batch: i.batch.Step, Index: i.Index}
+}
+
+// failureStands reports whether an item's failure is the answer for its caller. It is not if the
+// caller was retried, rerun or repaired after the batch had ended: then the item runs again.
+func (d *decision) failureStands(i *batchItem, parent *state.Execution) bool {
+	if !i.failed() {
+		return false
+	}
+	since := d.begunBy(parent)
+	caller, _ := state.ParseExecutionID(d.Step(i.batch.ID().StepID()).Parent)
+	return caller.Attempt >= since.Attempt || i.batch.CompletedAt > since.CreatedAt
+}
+
+// recordFailure ends the first attempt of an item's step with the failure that it had in its
+// batch. Nothing runs. The attempt names the node and the code of the batch.
+func (d *decision) recordFailure(i *batchItem, e *state.Execution) {
+	result := state.Result{Type: i.Failure.Type, Reason: i.Failure.Reason}
+	if i.Failure.Error != nil {
+		failure := *i.Failure.Error
+		failure.Where += ", step " + e.ID().StepID().String()
+		result.Error = &failure
+	}
+	e.Node, e.Code, e.Files = i.batch.Node, i.batch.Code, i.batch.Files
+	d.end(e, &result, nil, 0)
+}
+
+// keepOutOfBatches tells the next attempts of a caller that does not find its batches again to
+// call a repaired item on its own, because only such a call finds the repaired step. The indexes
+// are in a checkpoint, which pyexec/sdk/coflux/_items.py reads.
+func (d *decision) keepOutOfBatches(s *state.Step) {
+	if s.Item == nil || !wasRepaired(s) {
+		return
+	}
+	caller := parentOf(&d.View, s.ID())
+	name, indexes := "_repaired:"+s.Module+"/"+s.Target, []int{}
+	put := func(name string, value *state.Value) {
+		d.Put(&state.Checkpoint{Run: caller.Run, Step: caller.Step, Workspace: caller.Workspace, Name: name, Value: value})
+	}
+	for _, c := range Checkpoints(&d.View, caller) {
+		if c.Name == name {
+			_ = json.Unmarshal(c.Value.Data, &indexes) // only this function writes it
+		} else {
+			put(c.Name, c.Value) // it may be inherited, see SaveCheckpoints
+		}
+	}
+	if !slices.Contains(indexes, s.Item.Index) {
+		indexes = append(indexes, s.Item.Index)
+	}
+	data, _ := json.Marshal(indexes) // never fails
+	put(name, &state.Value{Data: data})
+}
