@@ -44,6 +44,8 @@ type Deploy struct {
 	By      string // the caller's name, "" if it has none
 	// Script as in state.Deployment. It changes nothing about a deployment that was made without it.
 	Script bool `codec:",omitempty"`
+	// Repair as in state.DeployedVersion.
+	Repair bool `codec:",omitempty"`
 }
 
 func (r *Deploy) decide(d *decision) (Answer, error) {
@@ -71,7 +73,7 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 	}
 	next.Script = (old == nil || old.Script) && (r.Script || r.From != 0)
 	version := state.DeployedVersion{Number: r.Expects + 1, Code: state.CodeOf(r.Name, r.BlobKey, r.Imports, r.Environment), BlobKey: r.BlobKey, Size: r.Size,
-		Imports: r.Imports, Environment: r.Environment, Files: files, At: d.now, By: r.By, From: r.From}
+		Imports: r.Imports, Environment: r.Environment, Files: files, At: d.now, By: r.By, From: r.From, Repair: r.Repair}
 	for _, m := range r.Modules {
 		version.Modules = append(version.Modules, m.Module)
 	}

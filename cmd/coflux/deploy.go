@@ -37,6 +37,8 @@ and wheels: a package that has none for some node is refused. Without such a fil
 
 One node imports the modules before the new version becomes the current one. If that fails, the command shows the error, and nothing changes. New
 runs use the new version. Runs that have begun keep theirs.
+
+If the current version is a repair by 'coflux fix --done' that your files lack, the command warns, and asks on a terminal.
 `
 
 // deployOptions send a project to all nodes.
@@ -45,12 +47,15 @@ type deployOptions struct {
 	replace       bool
 	watch         bool
 	script        bool // by 'coflux run'
-	last          int  // the version that --watch has deployed
+	repair        bool // by 'coflux fix --done'
+	yes           bool
+	last          int // the version that --watch has deployed
 }
 
 func (o *deployOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.name, "name", "", "call the deployment `NAME`, instead of what the project is called")
 	f.BoolVar(&o.replace, "replace", false, "take over modules that another deployment, or a node by itself, serves; new runs use yours")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask before a repair by 'coflux fix' is undone")
 	f.BoolVar(&o.watch, "watch", false, "deploy again whenever a file changes, until Ctrl-C")
 	f.StringVar(&o.maxSize, "max-size", "100MB", "allow so many bytes, `SIZE`, of files")
 }
@@ -165,13 +170,17 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 		if err := seen.overtaken(workspace, p.name, current, a.now()); err != nil {
 			return nil, err
 		}
+		show("")
+		if err := o.checkRepairs(ctx, a, c, p, current); err != nil {
+			return nil, err
+		}
 		show("sending " + sizeText(float64(len(p.bundle.Content))))
 		if err := store(ctx, c, p.bundle.Key, p.bundle.Content); err != nil {
 			return nil, err
 		}
 		show("a node is importing " + strings.Join(p.modules, ", ") + ", and gives up after 10 minutes")
 		d.Changed = true
-		d.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.name, Bundle: p.bundle.Key, Modules: p.modules, Environment: spec, Expects: current.Version, Replace: o.replace, Script: o.script})
+		d.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.name, Bundle: p.bundle.Key, Modules: p.modules, Environment: spec, Expects: current.Version, Replace: o.replace, Script: o.script, Repair: o.repair})
 		if now := overtaker(ctx, c, workspace, p.name, err); p.is(now, spec) {
 			d.Deployed, d.Changed, err = client.Deployed{Name: p.name, Version: now.Version}, false, nil
 		}

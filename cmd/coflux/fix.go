@@ -26,6 +26,9 @@ again, Python's debugger opens at that line. The step really runs: it writes to 
   coflux fix             # runs the step again; an editor's debugger can run debug.py instead
   coflux fix --done      # deploys the change, and the run goes on
 
+If the step has succeeded on this machine, --done would run it once more in the mesh. The command says so, and asks on a terminal. With
+--use-local-result, the step does not run again, and the run continues with the result that it had here.
+
 With --done, a workflow that was durable already keeps its finished steps. For others, the command names the steps that would run again, and asks.
 `
 
@@ -33,6 +36,7 @@ With --done, a workflow that was durable already keeps its finished steps. For o
 type fixOptions struct {
 	goOnOptions
 	done, noRun, current bool
+	useLocalResult       bool
 	python, dir          string
 }
 
@@ -42,6 +46,7 @@ func (o *fixOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.python, "python", "", "run this `INTERPRETER`; if not given, one with the version of the node, as far as there is one")
 	f.StringVar(&o.dir, "dir", ".", "make the folder in this `DIRECTORY`, and look for it there")
 	f.BoolVar(&o.done, "done", false, "deploy the changed code, and let the run go on")
+	f.BoolVar(&o.useLocalResult, "use-local-result", false, "with --done, use the result that the step had on this machine, instead of running it again")
 	o.goOnOptions.AddFlags(f)
 }
 
@@ -51,6 +56,8 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 	switch {
 	case err != nil:
 		return err
+	case o.useLocalResult && !o.done:
+		return &hintError{errors.New("--use-local-result is an option of --done"), "add --done to let the run go on"}
 	case b == nil && (word == "" || o.done):
 		return &hintError{errors.New("no step was fetched into this folder"), "'coflux fix RUN' fetches the one that has failed, into the folder fix-RUN"}
 	case b != nil && (o.current || o.python != ""):
@@ -136,7 +143,10 @@ func (b *workbench) debug(a *app) error {
 		return errQuiet
 	}
 	if err == nil {
-		a.say("The step works here. 'coflux fix%s --done' lets the run go on.", here)
+		a.say("The step works here. 'coflux fix%s --done' lets the run go on, and runs the step once more in the mesh.", here)
+		if local, _ := b.localResult(); local != nil && local.Problem == "" {
+			a.say("Add --use-local-result to use this result instead.")
+		}
 	}
 	return err
 }
@@ -158,6 +168,17 @@ func (o *fixOptions) finish(ctx context.Context, a *app, b *workbench) error {
 		}
 	}
 	r := client.RepairRequest{Step: b.Step, Note: o.note}
+	local, err := o.chooseLocalResult(a, b, found.Target)
+	if err != nil {
+		return err
+	}
+	did := ""
+	if local != nil {
+		if err := local.upload(ctx, c, b); err != nil {
+			return err
+		}
+		r.ResultValue, did = local.Value, fmt.Sprintf("Step %s, %s, has the result that it had on this machine.", b.Step, found.Target)
+	}
 	if err := o.agree(ctx, a, c, workspace, &r); err != nil {
 		return err
 	}
@@ -166,7 +187,7 @@ func (o *fixOptions) finish(ctx context.Context, a *app, b *workbench) error {
 	} else if err := b.deploy(ctx, a, c, workspace); err != nil {
 		return err
 	}
-	return o.goOn(ctx, a, c, workspace, r, "")
+	return o.goOn(ctx, a, c, workspace, r, did)
 }
 
 // deploy sends the code of the folder if it was changed, unless that would take back what was deployed meanwhile.
@@ -195,7 +216,7 @@ func (b *workbench) deploy(ctx context.Context, a *app, c *client.Client, worksp
 			fmt.Sprintf("move the folder away, fetch the step with 'coflux fix %s --current', and change %s there", b.Word, strings.Join(changed, ", "))}
 	}
 	a.seenVersions().note(workspace, b.Deployment, current.Version)
-	d, err := (&deployOptions{last: current.Version, script: b.Script}).deploy(ctx, a, c, workspace, p)
+	d, err := (&deployOptions{last: current.Version, script: b.Script, repair: true}).deploy(ctx, a, c, workspace, p)
 	if err != nil {
 		return err
 	}

@@ -230,6 +230,18 @@ func (f *fetcher) download(ctx context.Context, dir string, files map[string]cli
 	return d.all(ctx, slices.Sorted(maps.Keys(files)), files, func(string) {})
 }
 
+// needsBatches reports whether the step is a finished batch, or has called batches.
+func (f *fetcher) needsBatches(ctx context.Context) bool {
+	if f.step.Items > 0 {
+		return failureOf(f.step.Step) == nil
+	}
+	doc, err := f.c.Run(ctx, f.workspace, f.step.run)
+	return err == nil && slices.ContainsFunc(f.ran.Children, func(c client.Child) bool {
+		s := doc.Value.Steps[c.StepID]
+		return s != nil && s.Items > 0
+	})
+}
+
 // fetchValues stores the values of the step with all their blobs and files, so that it runs without the mesh.
 func (f *fetcher) fetchValues(ctx context.Context) error {
 	doc, err := f.c.StepValues(ctx, f.workspace, f.step.run, strconv.Itoa(f.step.StepNumber))
@@ -238,7 +250,10 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 	}
 	f.HashSeed = doc.Value.HashSeed
 	all := slices.Concat(doc.Value.Arguments, slices.Collect(maps.Values(doc.Value.Results)))
-	for _, call := range doc.Value.Calls {
+	if doc.Value.Batches == nil && f.needsBatches(ctx) {
+		return &hintError{errors.New("the node is too old to send the results of batches, so items that have succeeded would run again on this machine"), "upgrade it, or name a newer node with --host"}
+	}
+	for _, call := range slices.Concat(doc.Value.Calls, doc.Value.Batches) {
 		all = append(append(all, call.Arguments...), call.Result)
 	}
 	blobs, assets := map[string]client.AssetFile{}, map[string]client.Asset{}
@@ -267,8 +282,13 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 	if slices.ContainsFunc(all, func(v client.ExactValue) bool { return v.Masked }) {
 		f.differs("some values have *** in place of a secret")
 	}
-	if len(f.ran.Children) > len(doc.Value.Calls) || doc.Value.Cut {
-		f.differs("%d of its calls give their recorded results, and all others run on this machine", len(doc.Value.Calls))
+	switch calls := len(doc.Value.Calls); {
+	case f.step.Items > 0 && len(doc.Value.Batches) > 0:
+		f.differs("it is a batch: only its items that have not succeeded run on this machine")
+	case len(doc.Value.Batches) > 0:
+		f.differs("%d of its calls and the items that have succeeded in batches give their recorded results, and all others run on this machine", calls)
+	case len(f.ran.Children) > calls || doc.Value.Cut:
+		f.differs("%d of its calls give their recorded results, and all others run on this machine", calls)
 	}
 	if len(f.step.Checkpoints) > 0 {
 		f.differs("it begins without its checkpoints")

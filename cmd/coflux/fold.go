@@ -147,8 +147,11 @@ func callText(s *client.Step) string {
 func timesOf(steps []*client.Step) string {
 	calls := 0
 	for _, s := range steps {
-		calls += max(s.Items, 1)
+		if s.Item == nil { // otherwise its batch counts it
+			calls += max(s.Items, 1)
+		}
 	}
+	calls = cmp.Or(calls, len(steps))
 	if calls == len(steps) || len(steps) == 1 {
 		return fmt.Sprintf(" × %d", calls)
 	}

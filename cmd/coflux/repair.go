@@ -3,8 +3,10 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,7 +17,7 @@ import (
 )
 
 const repairHelp = `
-Without a step, this repairs the one that has made the run fail. Values are written as for submit. The run shows who has repaired it, with the note.
+Without a step, this repairs the one that has made the run fail, which may be one item of a map. Values are written as for submit. The run shows who has repaired it, with the note.
 
   coflux runs repair RUN:charge --value '{"paid": true}' --note 'the bank confirmed it by phone'
   coflux runs repair RUN:load --arg 2=2026-12-01
@@ -65,6 +67,10 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 	found, err := a.stepToRepair(ctx, c, workspace, args[0])
 	if err != nil {
 		return err
+	}
+	if found.itemWithoutStep {
+		return &hintError{fmt.Errorf("run %s has failed because of an item in step %s, a batch of %s, and that item has no step of its own to repair", found.run, found.id(), found.Target),
+			fmt.Sprintf("'coflux runs rerun %s' runs the failed items again, each in its own step. Only a durable workflow keeps the results of the others. To repair the workflow itself, name it: %[1]s:1", found.run)}
 	}
 	r := client.RepairRequest{Step: found.id(), Note: o.note, Alone: o.alone}
 	did := "Step %s, %s, has the result that you gave."
@@ -185,6 +191,8 @@ func (o *goOnOptions) goOn(ctx context.Context, a *app, c *client.Client, worksp
 type brokenStep struct {
 	*client.Step
 	run string
+	// itemWithoutStep says that the step is a batch, which stands in for an item that has failed in it.
+	itemWithoutStep bool
 }
 
 func (s brokenStep) id() string { return s.run + ":" + strconv.Itoa(s.StepNumber) }
@@ -208,16 +216,19 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, wor
 		case step == nil:
 			return brokenStep{}, notFound(fmt.Sprintf("run %s has no step %d", run, e.step))
 		case e.step != 0:
-			return brokenStep{step, run}, nil
+			return brokenStep{Step: step, run: run}, nil
 		case failureOf(step) == nil:
 			return brokenStep{}, &hintError{fmt.Errorf("run %s has not failed", run), fmt.Sprintf("name one of its steps, as in %s:2. 'coflux runs inspect %[1]s' shows them", run)}
 		}
 		for cause := step; cause != nil; cause = causeOf(&doc.Value, cause) {
 			step = cause
 		}
+		if batch := batchBehind(&doc.Value, step); batch != nil {
+			return brokenStep{Step: batch, run: run, itemWithoutStep: true}, nil
+		}
 		_, x := step.Latest()
 		if x.Result.Type != "spawned" {
-			return brokenStep{step, run}, nil
+			return brokenStep{Step: step, run: run}, nil
 		}
 		run, _, _ = strings.Cut(x.Result.Execution.ExecutionID, ":")
 	}
@@ -257,6 +268,59 @@ func causeOf(doc *client.Run, s *client.Step) *client.Step {
 		}
 	}
 	return nil
+}
+
+// itemFrame matches the name of the traceback frame of an item that has no step of its own.
+var itemFrame = regexp.MustCompile(`(?s)^([^(,]+).*, item (\d+)$`)
+
+// batchBehind returns the batch with the item whose failure a step has passed on, if the item has
+// no step: version 0.1.0 gave it none, and neither does a map with very many failures.
+func batchBehind(doc *client.Run, s *client.Step) *client.Step {
+	own := failureOf(s).Error
+	if own == nil {
+		return nil
+	}
+	target, index := "", -1
+	for _, frame := range own.Frames {
+		if frame.File == "" && frame.Name != nil {
+			if m := itemFrame.FindStringSubmatch(*frame.Name); m != nil {
+				target = m[1]
+				index, _ = strconv.Atoi(m[2]) // these are digits
+			}
+		}
+	}
+	var found *client.Step
+	_, x := s.Latest()
+	for _, child := range x.Children {
+		batch := doc.Steps[child.StepID]
+		if batch == nil || batch.Items == 0 {
+			continue
+		}
+		if _, e := batch.Latest(); e == nil || e.FailedItems == 0 {
+			continue
+		}
+		if strings.HasSuffix(own.Type, ".ExecutionTimeout") && strings.HasPrefix(own.Message, batch.Target+" took longer") {
+			return batch // a timeout has no frames
+		}
+		if first := firstIndex(batch); batch.Target == target && first <= index && index < first+batch.Items {
+			found = batch // the last one, because a batch passes on what it has no time for
+		}
+	}
+	return found
+}
+
+// firstIndex returns the position of a batch's first item in its map.
+func firstIndex(batch *client.Step) int {
+	var settings struct{ Items []any } // keys and values in turn, see _mapping.py
+	if len(batch.Arguments) < 2 || json.Unmarshal(batch.Arguments[1].Data, &settings) != nil {
+		return 0
+	}
+	for i := 0; i+1 < len(settings.Items); i += 2 {
+		if first, ok := settings.Items[i+1].(float64); ok && settings.Items[i] == "first" {
+			return int(first)
+		}
+	}
+	return 0
 }
 
 // latestRepair says what a person has last done to a step, "" for nothing.

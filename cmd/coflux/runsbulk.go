@@ -140,10 +140,7 @@ func (a *app) confirm(deed string, runs []client.RunSummary) error {
 
 // askUser fails unless the user agrees to a deed.
 func (a *app) askUser(deed string) error {
-	readLine := a.readLine
-	if readLine == nil && a.password != nil { // stdin is a terminal, although no questions of runs are answered there
-		readLine = func() (string, error) { return bufio.NewReader(a.stdin).ReadString('\n') }
-	}
+	readLine := a.terminalInput()
 	if readLine == nil {
 		return &hintError{fmt.Errorf("this would %s, and nobody can be asked without a terminal", deed), "add --yes to do it"}
 	}
@@ -153,6 +150,14 @@ func (a *app) askUser(deed string) error {
 		return outcomeError{errors.New("nothing was changed")}
 	}
 	return nil
+}
+
+// terminalInput returns a function that reads the user's answer, or nil if there is no terminal.
+func (a *app) terminalInput() func() (string, error) {
+	if a.readLine == nil && a.password != nil { // stdin is a terminal, although no questions of runs are answered there
+		return func() (string, error) { return bufio.NewReader(a.stdin).ReadString('\n') }
+	}
+	return a.readLine
 }
 
 func changeRuns(runs []client.RunSummary, change func(client.RunSummary) error) bulkResult {

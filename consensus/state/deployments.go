@@ -41,6 +41,8 @@ type DeployedVersion struct {
 	By string `codec:"u,omitempty"`
 	// From is the older version to which this one goes back, 0 for none.
 	From int `codec:"r,omitempty"`
+	// Repair says that 'coflux fix' has made it. Only clients read this.
+	Repair bool `codec:"~r,omitempty"`
 }
 
 // DeployedFile is a blob that an environment needs.

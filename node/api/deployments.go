@@ -60,7 +60,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, h
 	doc := client.Deployment{Version: now.Number, Modules: orEmpty(d.Serves), TakenOver: len(d.Serves) < len(now.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
 	for _, version := range slices.Backward(d.Versions) {
 		entry := client.DeploymentVersion{Version: version.Number, Bundle: version.BlobKey, Size: version.Size, Modules: version.Modules,
-			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: client.OrNil(version.By), Executions: uses[version.Code]}
+			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: client.OrNil(version.By), Executions: uses[version.Code], Repair: version.Repair}
 		if version.Environment != nil {
 			entry.Environment = version.Environment
 		}
@@ -98,6 +98,7 @@ func (s *Server) deploy(w http.ResponseWriter, r *http.Request) error {
 	b.into("expects", &q.Expects)
 	b.into("replace", &q.Replace)
 	b.into("script", &q.Script)
+	b.into("repair", &q.Repair)
 	if b.into("modules", &q.Imports); len(q.Imports) == 0 {
 		b.missing("modules")
 	}

@@ -290,6 +290,7 @@ type (
 		Environment json.RawMessage `json:"environment,omitempty"` // how the Python environment is made; if it is left out, each node uses its own
 		Replace     bool            `json:"replace,omitempty"`     // take over modules that another deployment or a node by itself serves, for new runs
 		Script      bool            `json:"script,omitempty"`      // a single file that is sent only to be run: its schedules do not start, and it is removed when the workspace has 100 deployments
+		Repair      bool            `json:"repair,omitempty"`      // the code is a repair that the project may lack; 'coflux deploy' warns before it undoes that
 		changing
 	}
 	rollbackBody struct {

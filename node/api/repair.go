@@ -23,9 +23,10 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request) error {
 	}
 	q := &scheduler.RepairStep{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Step: b.required("stepId", plainText, 200)}
 	var texts map[string]string
-	var result *string
+	var result, resultValue *string
 	b.into("arguments", &texts)
 	b.into("result", &result)
+	b.into("resultValue", &resultValue)
 	b.into("note", &q.Note)
 	b.into("alone", &q.Alone)
 	b.into("repeat", &q.Repeat)
@@ -46,6 +47,13 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request) error {
 	if result != nil {
 		read(0, "result", *result)
 	}
+	if resultValue != nil {
+		a, ok := parseGiven(*resultValue)
+		if !ok || result != nil || slices.ContainsFunc(a.beside.References, func(r state.Reference) bool { return r.Kind != "fragment" }) {
+			b.takes("resultValue", "a value as the Python client encodes it, without files or handles, in place of result")
+		}
+		given[0] = a
+	}
 	if err := b.err(); err != nil {
 		return err
 	}
@@ -55,6 +63,10 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	for position, a := range given {
+		if by := PrincipalOf(r.Context()); a.runsCode() && !by.Allows(scheduler.RoleWorker) {
+			return &Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run any code where it is read: this needs the rights of the role worker, too, and " + by.String() + " has the role " + by.Role,
+				Hint: "give the result as JSON with 'coflux runs repair --value', or use a token with the role admin"}
+		}
 		value, err := s.store(ctx, a)
 		switch {
 		case err != nil:
@@ -116,24 +128,43 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) error {
 		return notFound("step", r.PathValue("step"))
 	}
 	g := gatherer{v: v, run: run, doc: client.StepValues{Module: step.Module, Target: step.Target, Outside: latest.Tier == state.TierRoot || step.Edited, Items: step.Items,
-		ScheduledAt: run.ScheduledAt, Zone: run.Zone, Calls: []client.FinishedCall{}, Results: map[string]client.ExactValue{}}}
+		ScheduledAt: run.ScheduledAt, Zone: run.Zone, Calls: []client.FinishedCall{}, Batches: []client.FinishedCall{}, Results: map[string]client.ExactValue{}}}
 	if s.HashSeed != nil {
 		g.doc.HashSeed = int64(s.HashSeed())
 	}
 	g.doc.Arguments = g.values(step.Arguments)
-	for _, child := range newChildDocs(v, latest.ID()) {
+	if step.Items > 0 {
+		g.call(step.ID())
+	}
+	caller := latest
+	if step.Item != nil && latest.Session == "" { // it has only run in its batch
+		caller = cmp.Or(v.LatestAttempt(state.StepID{Run: run.ID, Number: step.Item.Batch}), latest)
+	}
+	for _, child := range newChildDocs(v, caller.ID()) {
 		id, _ := state.ParseStepID(child.StepID)
-		call, e := v.Step(id), v.LatestAttempt(id)
-		if call == nil || e == nil || call.Items > 0 || !run.shows(e) {
-			continue
-		}
-		if result := scheduler.Outcome(v, e.ID()); result != nil && result.Value != nil && g.hasRoom() {
-			finished := client.FinishedCall{Module: call.Module, Target: call.Target, Arguments: g.values(firstArguments(v, call)), Result: g.value(result.Value)}
-			g.doc.Calls = append(g.doc.Calls, finished)
-		}
+		g.call(id)
 	}
 	writeJSON(w, http.StatusOK, g.doc)
 	return nil
+}
+
+// call adds a step to the document if it has succeeded. Batches do not count towards mostValues:
+// each one that was missing would repeat many calls.
+func (g *gatherer) call(id state.StepID) {
+	s, e := g.v.Step(id), g.v.LatestAttempt(id)
+	if s == nil || e == nil || !g.run.shows(e) {
+		return
+	}
+	result := scheduler.Outcome(g.v, e.ID())
+	if result == nil || result.Value == nil || s.Items == 0 && !g.hasRoom() {
+		return
+	}
+	finished := client.FinishedCall{Module: s.Module, Target: s.Target, Arguments: g.values(firstArguments(g.v, s)), Result: g.value(result.Value)}
+	if s.Items > 0 {
+		g.doc.Batches = append(g.doc.Batches, finished)
+	} else {
+		g.doc.Calls = append(g.doc.Calls, finished)
+	}
 }
 
 // firstArguments are those with which a step was called, before any repair.

@@ -18,6 +18,8 @@ type Deploy struct {
 	Replace bool `json:"replace,omitempty"`
 	// Script says that the code was sent only to be run: its schedules do not start, and it may be removed when others need room.
 	Script bool `json:"script,omitempty"`
+	// Repair says that 'coflux fix' has made the version, so the project may lack its changes.
+	Repair bool `json:"repair,omitempty"`
 }
 
 // Deployed is the version that is current now.
@@ -39,6 +41,9 @@ const (
 // Deploy makes a new version the current one, after a node has imported it. That may take as long as the import.
 func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out Deployed, err error) {
 	body := map[string]any{"workspaceId": workspace, "name": d.Name, "bundle": d.Bundle, "modules": d.Modules, "expects": d.Expects, "replace": d.Replace, "script": d.Script}
+	if d.Repair {
+		body["repair"] = true
+	}
 	if d.Environment != nil {
 		body["environment"] = d.Environment
 	}
@@ -85,8 +90,9 @@ type DeploymentVersion struct {
 	Environment json.RawMessage `json:"environment"` // as it was given; null = each node has its own
 	CreatedAt   int64           `json:"createdAt"`
 	CreatedBy   *string         `json:"createdBy"`
-	From        *int            `json:"from"`       // the older version to which this one went back
-	Executions  int             `json:"executions"` // unfinished ones that use it
+	From        *int            `json:"from"`             // the older version to which this one went back
+	Executions  int             `json:"executions"`       // unfinished ones that use it
+	Repair      bool            `json:"repair,omitempty"` // it was made by 'coflux fix'
 }
 
 // Deployments lists the deployments of a workspace by name.

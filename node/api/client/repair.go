@@ -17,6 +17,8 @@ type RepairRequest struct {
 	Alone     bool              `json:"alone,omitempty"`     // the workflow is not run again, although it has failed
 	Repeat    bool              `json:"repeat,omitempty"`    // steps that have succeeded may run again
 	Check     bool              `json:"check,omitempty"`     // nothing is changed, but a refusal is the same
+	// ResultValue replaces Result. It is a Python value as the Python client encodes arguments.
+	ResultValue string `json:"resultValue,omitempty"`
 }
 
 // Repaired is what a repair has started.
@@ -40,6 +42,9 @@ func (c *Client) RepairStep(ctx context.Context, workspace string, r RepairReque
 	if r.Result != "" {
 		body["result"] = r.Result
 	}
+	if r.ResultValue != "" {
+		body["resultValue"] = r.ResultValue
+	}
 	err = c.change(ctx, "/api/repair_step", body, &out)
 	return out, err
 }
@@ -60,6 +65,9 @@ type StepValues struct {
 	Cut     bool                  `json:"cut"` // there are more than these
 	// HashSeed is the PYTHONHASHSEED of the mesh, unless the environment of a node sets one.
 	HashSeed int64 `json:"hashSeed,omitempty"`
+	// Batches are the finished batches of its maps, or the step itself if it is one. Their arguments
+	// are the items and the settings of the batch. Older nodes leave the field out.
+	Batches []FinishedCall `json:"batches"`
 }
 
 // FinishedCall is a call with its result.

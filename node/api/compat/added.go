@@ -22,6 +22,12 @@ var Added = Table{
 	"POST /api/rerun_step": {
 		{Name: "sameVersion", Flag: "--same-version", Probe: since4ed3e10},
 	},
+	"POST /api/repair_step": {
+		{Name: "resultValue", Flag: "--use-local-result"},
+	},
+	"POST /api/deploy": {
+		{Name: "repair", Ignorable: true}, // only the warning of the next deployment depends on it
+	},
 	"POST /api/register_manifests": {
 		{Name: "manifests.*.*.lease", Probe: since4ed3e10},
 		{Name: "manifests.*.*.priority", Probe: since4ed3e10},

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 import functools
 import inspect
 import json
@@ -30,8 +31,13 @@ class _Folder:
         with open(os.path.join(self._own, name), encoding="utf-8") as file:
             return json.load(file)
 
-    def ask(self, method: str, path: str, to: str | None = None) -> Any:
+    def ask(self, method: str, path: str, to: str | None = None, file: str | None = None) -> Any:
         name = path.rpartition("/")[2]
+        if file is not None:
+            if not path.startswith("/blobs/"):
+                raise TypeError("it has files")
+            os.makedirs(os.path.join(self._own, "blobs"), exist_ok=True)
+            return shutil.copyfile(file, os.path.join(self._own, "blobs", name))
         if to is None:
             return self.read("assets.json")[name]
         return shutil.copyfile(os.path.join(self._own, "blobs", name), to)
@@ -39,6 +45,18 @@ class _Folder:
     def value(self, document: dict[str, Any]) -> Any:
         mesh: Any = self
         return _carry._value(mesh, document["value"], document.get("exact"))
+
+    def keep_result(self, value: Any, problem: str) -> None:
+        """Notes for 'coflux fix --done' that the step has succeeded, with its result or why that cannot be used."""
+        mesh: Any = self
+        encoded = ""
+        try:
+            if not problem:
+                encoded = _carry.send(mesh, "", value, "it has")[1]
+        except Exception as exc:
+            problem = str(exc)
+        with open(os.path.join(self._own, "result.json"), "w", encoding="utf-8") as file:
+            json.dump({"value": encoded, "problem": problem}, file)
 
 
 def main(folder: str, debugger: bool) -> None:
@@ -92,17 +110,33 @@ def _run(folder: str) -> tuple[str, Any]:
     function = target.fn
     for call in step["calls"]:
         _calls.setdefault((call["module"], call["target"]), _Recorded(stored)).calls.append(call)
+    for call in step.get("batches") or ():
+        _calls.setdefault((call["module"], call["target"]), _Recorded(stored)).batches.append(call)
 
     arguments = _handles.retype(function, [stored.value(value) for value in step["arguments"]])
     exact = [bool(value.get("exact")) or _codec.is_exact({"references": _formats(value)}) for value in step["arguments"]]
     if step["items"]:
         items, settings = arguments
-        return target.name, [_call(target, function, [item] if settings.get("single") else item) for item in items]
+        known = _calls.get((target.module, target.name), _Recorded(stored))
+        results = [(known.take(item) or [_call(target, function, item)])[0] for item in _arguments(items, settings)]
+        stored.keep_result(None, "the step is a batch")
+        return target.name, results
     if step["outside"]:
         arguments = _conversion.convert(target.name, function, arguments, exact)
     if "coflux._files" in sys.modules:
         arguments = _conversion.convert(target.name, function, arguments, only_files=True)
-    return target.name, _call(target, function, arguments)
+    result = _call(target, function, arguments)
+    stored.keep_result(result, "it is a stream" if _generates(function) else "")
+    return target.name, result
+
+
+def _arguments(items: list[Any], settings: dict[str, Any]) -> list[list[Any]]:
+    """Returns the arguments of each call of a batch."""
+    return [[item] for item in items] if settings.get("single") else items
+
+
+def _generates(function: Any) -> bool:
+    return inspect.isgeneratorfunction(inspect.unwrap(function)) or inspect.isasyncgenfunction(inspect.unwrap(function))
 
 
 def _formats(document: dict[str, Any]) -> list[list[Any]]:
@@ -112,8 +146,7 @@ def _formats(document: dict[str, Any]) -> list[list[Any]]:
 def _call(target: _target.Target[..., Any], function: Any, arguments: list[Any]) -> Any:
     def call() -> Any:
         value = _target.run(function, *target.parameters.unpack(target.name, arguments))
-        generates = inspect.isgeneratorfunction(inspect.unwrap(function)) or inspect.isasyncgenfunction(inspect.unwrap(function))
-        return list(value) if generates else value
+        return list(value) if _generates(function) else value
 
     return _local.call(call)
 
@@ -136,17 +169,30 @@ class _Recorded:
 
     def __init__(self, stored: _Folder) -> None:
         self._stored, self._lock = stored, threading.Lock()
-        self.calls: list[dict[str, Any]] = []
+        self.calls: collections.deque[dict[str, Any]] = collections.deque()
+        self.batches: list[dict[str, Any]] = []
 
     def take(self, arguments: list[Any]) -> list[Any]:
         """The result of a call with these arguments, in a list that is empty if there is none."""
         with self._lock:
+            self._unpack_batches()
             for index, call in enumerate(self.calls):
                 if "values" not in call:
                     call["values"] = [self._stored.value(value) for value in call["arguments"]]
                 if _same(call["values"], arguments):
-                    return [self._stored.value(self.calls.pop(index)["result"])]
+                    del self.calls[index]
+                    return [call["item_result"] if "item_result" in call else self._stored.value(call["result"])]
         return []
+
+    def _unpack_batches(self) -> None:
+        """Adds the items that have succeeded in batches to the calls."""
+        for batch in self.batches:
+            items, settings = map(self._stored.value, batch["arguments"])
+            found = self._stored.value(batch["result"])
+            for position, (arguments, result) in enumerate(zip(_arguments(items, settings), found["results"])):
+                if position not in found["failures"]:
+                    self.calls.append({"values": arguments, "item_result": result})
+        self.batches = []
 
 
 def _same(recorded: Any, given: Any) -> bool:

@@ -24,27 +24,27 @@ class FailedItem:
     """An item that has failed in a batch and has no retries left."""
 
     def __init__(self, batch: str, failure: dict[str, Any], handle: _handles.Execution[Any] | None) -> None:
-        self._batch, self._failure, self._handle = batch, failure, handle
+        self._batch, self._failure, self.handle = batch, failure, handle
 
     def has_step(self) -> bool:
         """Waits for the scheduler's answer, and reports whether the item has a step."""
-        if self._handle is not None:
+        if self.handle is not None:
             try:
-                if self._handle.id == self._batch:
-                    self._handle = None
+                if self.handle.id == self._batch:
+                    self.handle = None
             except RuntimeError:  # an older leader refuses the call
-                self._handle = None
-        return self._handle is not None
+                self.handle = None
+        return self.handle is not None
 
     def result(self) -> Any:
         """Returns the result of the item's step, or raises the item's exception."""
         if not self.has_step():
             raise _handles._exception(self._failure)
-        assert self._handle is not None
+        assert self.handle is not None
         try:
-            return self._handle.result()
+            return self.handle.result()
         finally:
-            _context.current().forget(self._handle._key)
+            _context.current().forget(self.handle._key)
 
 
 class FailedItems:

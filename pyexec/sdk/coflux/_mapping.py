@@ -83,6 +83,7 @@ class Mapping:
             self._batched = target._with(retries=0)
             self._retried = _batch.once_less(target)
         self._failed = _items.FailedItems(target)
+        self._unread: dict[int, _items.FailedItem] = {}  # of the current batch, by position
         self._repaired = _items.repaired(target)
         self._taken = self._made = self._closed = 0  # items; steps that were submitted, and that are over
         self._size, self._pace = 1 if self._alone else chunksize or 1, 0.0  # seconds for an item
@@ -323,14 +324,14 @@ class Mapping:
             yield from results
             return
         again = {position: self._again(part, position, failure) for position, failure in failures.items() if not self._is_final(failure)}
-        failed = self._report(part, failures)
+        failed = self._unread = self._report(part, failures)
         for position, value in enumerate(results):
             if position in again:
                 yield from self._of(again[position])
                 continue
             if position in failed:
                 try:
-                    value = failed[position].result()
+                    value = failed.pop(position).result()
                 except Disconnected:
                     raise
                 except Exception as exc:
@@ -446,6 +447,7 @@ class Mapping:
 
     def _cancel(self) -> None:
         handles = [part.handle for part in list(self._open) if part.handle is not None]
+        handles += [item.handle for item in self._unread.values() if item.handle is not None]
         if not _context.active():
             for handle in handles:
                 handle.cancel()

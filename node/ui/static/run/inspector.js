@@ -32,7 +32,7 @@ export function Inspector({ workspace, run, path, model, item }) {
   const kind = !item.steps ? "" : step.state === "failed" || step.state === "abandoned" ? "The first that failed: " : "The slowest of them: ";
   return html`<section class="inspector" aria-label="Selected step">
     <h2>${item.name}${(item.steps || item.items) && ` ${times(item.steps ?? [item])}`}</h2>
-    <p class="quiet">${kind}${step.module} · step ${step.number}</p>
+    <p class="quiet">${kind}${step.module} · step ${step.number}${step.fromBatch && ` · item ${step.fromBatch.index} of a map, first called in step ${step.fromBatch.batch}`}</p>
     <h3>Attempts</h3>
     ${usual && html`<p class="quiet">usually ${duration(usual.medianMs)}, in the latest good runs</p>`}
     ${step.attempts.slice(-20).map((a) => html`<${Attempt} key=${a.number} attempt=${a} used=${(going ?? doc)?.executions[a.number]?.used} />`)}
@@ -78,7 +78,9 @@ function Details({ doc }) {
 function Again({ workspace, run, step }) {
   const [said, setSaid] = useState("");
   const lack = useLack("submit");
-  const start = () => insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run}:${step.number}` })
+  const mixed = step.items > 1 && step.state === "completed" && step.failedItems > 0;
+  const agreed = () => !mixed || confirm("This runs all items of the batch again, including those that have succeeded. To run only a failed item, select its own step. Continue?");
+  const start = () => agreed() && insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run}:${step.number}` })
     .then(() => setSaid(""), (error) => setSaid(sentence(error)));
   return html`<p class="again"><button onClick=${start} disabled=${lack !== ""} title=${lack || "Runs only this step once more; steps that have used its result keep it"}>Run this step again</button></p>
     ${said && html`<p class="problem" role="alert">${said}</p>`}`;

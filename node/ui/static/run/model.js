@@ -14,9 +14,9 @@ class Step {
   groups = null; // of the children; null after a change
   constructor(number) { this.key = this.number = number; }
 
-  take({ module, target, arguments: given, parent, rerunAt, rerunBy, waitedMs, uses, items, attempts, streams }) {
+  take({ module, target, arguments: given, parent, rerunAt, rerunBy, waitedMs, uses, items, item, attempts, streams }) {
     const last = attempts.at(-1);
-    Object.assign(this, { module, name: target, given, call: given ? `${target}(${given})` : target, parent: parent ?? 0, rerunAt, rerunBy, waitedMs, uses: uses ?? [], items, attempts, streams: streams ?? {}, last, state: last.status });
+    Object.assign(this, { module, name: target, given, call: given ? `${target}(${given})` : target, parent: parent ?? 0, rerunAt, rerunBy, waitedMs, uses: uses ?? [], items, fromBatch: item, attempts, streams: streams ?? {}, last, state: last.status });
     this.kind ??= `${module}/${target}`; // made once, as thousands of steps are grouped by it at each change
     this.questions = this.over ? [] : attempts.flatMap((a) => a.questions ?? []);
     if (this.questions.length > 0) this.state = "waiting";
@@ -32,8 +32,8 @@ class Step {
   get moves() { return this.state === "running" && !this.last.silentSince && !this.last.reason && this.children.every((child) => child.over); }
 }
 
-/** How many calls the steps make: a batch of task.map() makes several. */
-export const callsOf = (steps) => steps.reduce((sum, s) => sum + (s.items ?? 1), 0);
+/** How many calls the steps make: a batch of task.map() makes several, which include those that got a step afterwards. */
+export const callsOf = (steps) => steps.reduce((sum, s) => sum + (s.items ?? (s.fromBatch ? 0 : 1)), 0) || steps.length;
 
 /** The same as text, with the number of steps if it is another one. */
 export function times(steps) {

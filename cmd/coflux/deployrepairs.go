@@ -1,0 +1,119 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/bundle"
+)
+
+// checkRepairs warns if deploying a project would undo what 'coflux fix --done' has changed. On a
+// terminal it asks, and returns an error if the user declines.
+func (o *deployOptions) checkRepairs(ctx context.Context, a *app, c *client.Client, p *project, d client.Deployment) error {
+	current := versionOf(d, d.Version)
+	if o.repair || !current.Repair {
+		return nil
+	}
+	switch files, err := undoneFiles(ctx, c, p, d); {
+	case err != nil:
+		a.say("warning: version %d of %s is a repair by 'coflux fix', which this deployment may undo. The files could not be compared: %v", d.Version, p.name, err)
+	case len(files) == 0:
+		return nil
+	default:
+		a.say("warning: this deployment undoes a repair: version %d of %s has changes by 'coflux fix' that are missing from your %s", d.Version, p.name, strings.Join(files, ", "))
+	}
+	if o.yes || a.terminalInput() == nil {
+		return nil
+	}
+	return a.askUser("deploy anyway")
+}
+
+// undoneFiles returns the files of a project that lack a change of the latest repairs.
+func undoneFiles(ctx context.Context, c *client.Client, p *project, d client.Deployment) ([]string, error) {
+	versions := slices.SortedFunc(slices.Values(d.Versions), func(a, b client.DeploymentVersion) int { return cmp.Compare(b.Version, a.Version) })
+	base := slices.IndexFunc(versions, func(v client.DeploymentVersion) bool { return !v.Repair })
+	if base < 0 {
+		return nil, errors.New("the version before the repairs is no longer kept")
+	}
+	before, err := deployedFiles(ctx, c, versions[base].Bundle)
+	if err != nil {
+		return nil, err
+	}
+	repaired, err := deployedFiles(ctx, c, versions[0].Bundle)
+	if err != nil {
+		return nil, err
+	}
+	next, err := bundleFiles(bytes.NewReader(p.bundle.Content))
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(changedFiles(before, repaired), func(name string) bool { return keepsChange(before[name], repaired[name], next[name]) }), nil
+}
+
+// keepsChange reports whether next has the lines that a repair has added to a file, and lacks those
+// that it has removed. Other edits of the file do not matter.
+func keepsChange(before, repaired, next string) bool {
+	if next == before {
+		return false // also if the repair has only moved lines
+	}
+	was, want, has := lineCounts(before), lineCounts(repaired), lineCounts(next)
+	for _, line := range slices.Concat(slices.Collect(maps.Keys(was)), slices.Collect(maps.Keys(want))) {
+		if want[line] > was[line] && has[line] < want[line] || want[line] < was[line] && has[line] > want[line] {
+			return false
+		}
+	}
+	return true
+}
+
+// lineCounts counts equal lines, except blank ones.
+func lineCounts(text string) map[string]int {
+	counts := map[string]int{}
+	for line := range strings.Lines(text) {
+		if line = strings.TrimRight(line, " \t\r\n"); line != "" {
+			counts[line]++
+		}
+	}
+	return counts
+}
+
+func deployedFiles(ctx context.Context, c *client.Client, key string) (map[string]string, error) {
+	content, err := c.OpenBlob(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	defer content.Close()
+	return bundleFiles(content)
+}
+
+// bundleFiles returns the contents of the regular files in a bundle, by name.
+func bundleFiles(content io.Reader) (map[string]string, error) {
+	temp, err := os.MkdirTemp("", "coflux-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(temp)
+	dir := filepath.Join(temp, "code")
+	if err := bundle.Unpack(content, dir); err != nil {
+		return nil, err
+	}
+	files, root := map[string]string{}, os.DirFS(dir)
+	err = fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return err
+		}
+		text, err := fs.ReadFile(root, name)
+		files[name] = string(text)
+		return err
+	})
+	return files, err
+}

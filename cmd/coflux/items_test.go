@@ -1,0 +1,147 @@
+package main
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tidwall/gjson"
+)
+
+const billing = `import dataclasses
+from coflux import task, workflow
+
+@dataclasses.dataclass
+class Receipt:
+    amount: int
+
+@task
+def charge(n):
+    with open(LEDGER, "a") as file:
+        print(n, file=file)
+    if n in (1, 4):
+        raise ConnectionError("down")
+    return Receipt(n)
+
+def total(n):
+    return sum(getattr(r, "amount", r) for r in charge.map(range(n), chunksize=3))
+
+@workflow(durable=True)
+def bill(n):
+    return total(n)
+
+@workflow
+def plain(n):
+    return total(n)
+`
+
+// TestRepairOfItemsInBatches checks after each command which items it has called.
+func TestRepairOfItemsInBatches(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	ledger := filepath.Join(dir, "ledger")
+	write := func(name, text string) {
+		t.Helper()
+		file := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(file, []byte(strings.ReplaceAll(text, "LEDGER", `"`+ledger+`"`)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("served/flows.py", "from coflux import workflow\n@workflow()\ndef nothing(): pass\n")
+	write("shop/shop.py", billing)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	dev, out, errs := plainApp()
+	ended := make(chan int, 1)
+	go func() {
+		ended <- dev.main(ctx, []string{"dev", "--path", filepath.Join(dir, "served"), "--repo", "flows"})
+	}()
+	host := waitForHost(t, ended, out, errs)
+	answer := "" // on a terminal; there is none if it is ""
+	see := func(status int, want, calls string, args ...string) string {
+		t.Helper()
+		write("ledger", "")
+		a, out, errs := plainApp()
+		if answer != "" {
+			a.readLine = func() (string, error) { return answer, nil }
+		}
+		got := a.main(t.Context(), append([]string{"--host", host}, args...))
+		text, _ := os.ReadFile(ledger)
+		called := strings.Join(slices.Sorted(slices.Values(strings.Fields(string(text)))), " ")
+		if answer = ""; got != status || !strings.Contains(out.String()+errs.String(), want) || called != calls {
+			t.Errorf("coflux %s: status %d and calls %q, want %d, %q and %q:\n%s%s", strings.Join(args, " "), got, called, status, calls, want, out, errs)
+		}
+		return out.String() + errs.String()
+	}
+	fail := func(workflow string) string {
+		t.Helper()
+		id := gjson.Get(run(t, host, "submit", "--no-wait", "-o", "json", workflow, "3"), "runId").String()
+		a, _, _ := plainApp()
+		if status := a.main(t.Context(), []string{"--host", host, "runs", "inspect", "--wait", id}); status != 1 {
+			t.Fatalf("run %s has the status %d", id, status)
+		}
+		return id
+	}
+	shop := filepath.Join(dir, "shop")
+	run(t, host, "deploy", shop)
+
+	id := fail("shop/bill")
+	see(1, "down", "1", "runs", "rerun", id)
+	see(0, "charge, runs with the other arguments", "10", "runs", "repair", id, "--arg", "1=10")
+	see(0, "12", "", "runs", "result", id)
+
+	id = fail("shop/plain")
+	see(2, "would run again", "", "runs", "repair", id, "--value", "20")
+	see(0, "charge, has the result that you gave", "0 2", "runs", "repair", id, "--value", "20", "--yes")
+	see(0, "22", "", "runs", "result", id)
+
+	id, other := fail("shop/bill"), fail("shop/bill")
+	fixed := strings.Replace(billing, "n in (1, 4)", "n == 4", 1)
+	see(1, "charge(1)", "1", "fix", id, "--dir", dir)
+	see(2, "no local result", "", "fix", id, "--dir", dir, "--done", "--use-local-result")
+	see(1, "down", "1", "fix", id+":1", "--dir", dir)
+	see(1, "down", "1", "fix", id+":2", "--dir", dir)
+	write("fix-"+id+"/code/shop.py", fixed)
+	see(0, "once more in the mesh", "1", "fix", id, "--dir", dir)
+	answer = "\n"
+	see(1, "nothing was changed", "", "fix", id, "--dir", dir, "--done")
+	answer = "u\n"
+	see(0, "has the result that it had on this machine", "", "fix", id, "--dir", dir, "--done")
+	see(0, "3", "", "runs", "result", id)
+	see(0, "charge returned", "1", "fix", other, "--dir", dir, "--current")
+	see(0, "will run again in the mesh", "1", "fix", other, "--dir", dir, "--done")
+
+	answer = "n\n"
+	see(1, "undoes a repair", "", "deploy", shop)
+	see(0, "missing from your shop.py", "", "deploy", shop)
+	cancel()
+	if code := <-ended; code != 0 {
+		t.Errorf("status %d: %s", code, errs.String())
+	}
+}
+
+func TestKeepsChange(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name, before, repaired, next string
+		want                         bool
+	}{
+		{"copied", "a\nb\n", "a\nc\n", "a\nc\n", true},
+		{"copied, with other edits", "a\nb\n", "a\nc\n", "x\r\n\r\nc\r\n", true},
+		{"forgotten", "a\nb\n", "a\nc\n", "a\nb\n", false},
+		{"forgotten, with other edits", "a\nb\n", "a\nc\n", "x\nb\n", false},
+		{"a removed line is back", "a\nb\n", "a\n", "a\nb\nx\n", false},
+		{"lines are moved back", "a\nb\n", "b\na\n", "a\nb\n", false},
+		{"a new file is missing", "", "a\n", "", false},
+	} {
+		if got := keepsChange(tt.before, tt.repaired, tt.next); got != tt.want {
+			t.Errorf("%s: got %v", tt.name, got)
+		}
+	}
+}
