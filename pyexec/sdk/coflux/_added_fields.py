@@ -34,6 +34,9 @@ ADDED: dict[str, dict[str, str]] = {
         "manifests.*.*.share": "/api/repair_step",
         "manifests.*.*.trigger": "/api/repair_step",
     },
+    "POST /api/repair_step": {
+        "resultValue": "",
+    },
     "POST /api/rerun_step": {
         "sameVersion": "/api/remove_deployment",
     },
