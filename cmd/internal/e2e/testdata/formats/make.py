@@ -99,6 +99,9 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
     two = [Node(programs, home, "first", ports[1], *modules)]
     two.append(Node(programs, home, "second", ports[2], *modules, "--join", f"127.0.0.1:{ports[1] + 1}"))
     wait(lambda: len(two[1].document("nodes")["nodes"]) == 2)
+    if number >= 3:  # gossip lists a node before the log has it as a member
+        check: list[str | Path] = [programs / "coflux-node", "check-upgrade", "--data-dir", home / "second"]
+        wait(lambda: "side by side" in subprocess.run(check, capture_output=True, text=True).stdout)
     for node in two:
         node.stop()
 
