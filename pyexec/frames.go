@@ -176,7 +176,10 @@ func onSubmit(x *execution, id int64, params json.RawMessage) error {
 		req.Fields = slices.Sorted(maps.Keys(fields))
 	}
 	req.Number, req.Options = id, params
-	slot := x.exec.replies.ordered(id, "submit_error")
+	slot := x.exec.replies.unordered(id, "submit_error")
+	if h := x.job.History; h == nil || h.Calls == 0 || x.exec.server.py.foreign { // else the call may be held for later ones
+		slot = x.exec.replies.ordered(id, "submit_error")
+	}
 	x.call(func(h Caller) {
 		h.Submit(req, func(r SubmitReply, err error) {
 			slot.answer(r, err)
@@ -193,7 +196,7 @@ func onSelect(x *execution, id int64, params json.RawMessage) error {
 	if err := parse(params, &req); err != nil {
 		return err
 	}
-	if len(req.Handles) == 0 {
+	if len(req.Handles) == 0 && (req.Timeout == nil || req.Suspend) {
 		return errors.New("select requires at least one handle")
 	}
 	req.Number = id

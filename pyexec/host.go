@@ -71,12 +71,15 @@ type SubmitReply struct {
 }
 
 // SelectRequest waits for the first of several handles that has its outcome (select). Timeout nil = wait for ever.
+// Without handles, it sleeps for Timeout.
 type SelectRequest struct {
 	Number          int64    `json:"-"`
 	Handles         []Handle `json:"handles"`
 	Timeout         *Millis  `json:"timeout_ms"`
 	Suspend         bool     `json:"suspend"`
 	CancelRemaining bool     `json:"cancel_remaining"`
+	// Pinned keeps a drain from moving the execution during this wait.
+	Pinned bool `json:"pinned"`
 }
 
 // CancelRequest cancels executions (cancel).
@@ -115,6 +118,8 @@ type SuspendRequest struct {
 	Delay        Millis `json:"delay"`         // goes before ExecuteAfter
 	// Stream is an item of a stream that the next attempt waits for, nil for none.
 	Stream *StreamWait `json:"stream_wait"`
+	// Replays makes the next attempt replay the observations of this one.
+	Replays bool `json:"replays"`
 }
 
 // StreamWait names an item of a stream.
@@ -127,6 +132,12 @@ type StreamWait struct {
 type CheckpointUpdate struct {
 	Set   map[string]Value `json:"set"`
 	Reset []string         `json:"reset"`
+	// Observations are added to the step's history in the same commit. Only the node reads them.
+	Observations json.RawMessage `json:"observations"`
+	// Strict is the option of the workflow, nil if the run has it already.
+	Strict *bool `json:"strict"`
+	// Warnings are for the run.
+	Warnings []string `json:"warnings"`
 }
 
 // Handle names something to wait for or to cancel.

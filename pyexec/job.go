@@ -23,6 +23,8 @@ type Job struct {
 	Zone        string // the time zone of the schedule, "" = UTC
 	// Checkpoints are what earlier attempts have left, by name.
 	Checkpoints map[string]Value
+	// History is nil unless the run is durable.
+	History *History
 	// Items is how many calls of the target the execution makes, one after the other. Its arguments are then a list with those of each call, and what the SDK adds; 0 = an ordinary call.
 	Items int
 	Run   string // executions with Items of different runs never share a process
@@ -30,6 +32,18 @@ type Job struct {
 	Memo  bool   // equal calls that it makes share one result, if they do not say otherwise
 	// Streams is how its streams are written if the code does not say it, as the call had it: {"buffer": n or null, "timeout_ms"?: ms}.
 	Streams json.RawMessage
+}
+
+// History is what an execution of a durable run replays (sdk/coflux/_history.py).
+type History struct {
+	Observations json.RawMessage `json:"observations,omitempty"`
+	NextID       int64           `json:"next_id"`
+	// Calls is how many recorded calls the execution is expected to make again.
+	Calls       int  `json:"calls,omitempty"`
+	Strict      bool `json:"strict,omitempty"`
+	Suspensions int  `json:"suspensions,omitempty"`
+	// Unavailable says why nothing can be recorded, "" if it can.
+	Unavailable string `json:"unavailable,omitempty"`
 }
 
 // executeLine makes the message that gives an executor its job.
@@ -57,6 +71,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 
 		Checkpoints map[string]Value `json:"checkpoints,omitempty"`
 		Streams     json.RawMessage  `json:"streams,omitempty"`
+		History     *History         `json:"history,omitempty"`
 
 		Secrets     map[string]string `json:"secrets,omitempty"`
 		Environment map[string]string `json:"environment,omitempty"`
@@ -89,7 +104,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		p.ValuesDir, p.TempDir, p.Outside = e.valuesDir, e.temp.path, job.Outside
 		p.Linger, p.Timeout, p.ScheduledAt, p.Zone = e.pool.cfg.Linger.Milliseconds(), job.Timeout.Milliseconds(), job.ScheduledAt, job.Zone
 		p.Secrets, p.Environment, p.Items, p.Memo = job.Secrets, job.Environment, job.Items, job.Memo
-		p.Processors, p.Look = x.processors, job.Look
+		p.Processors, p.Look, p.History = x.processors, job.Look, job.History
 		p.Reuse, p.Offset = x.kind.calls > 0, offsetOf(job.Zone, job.ScheduledAt)
 	}
 	line, err := json.Marshal(struct {

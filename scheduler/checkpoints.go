@@ -17,6 +17,8 @@ type SaveCheckpoints struct {
 	Session, Execution string
 	// Writes name each checkpoint once. Without any the answer says that all earlier requests of the session are stored.
 	Writes []CheckpointWrite
+	// Observed is committed with the writes, because it says which calls they make a replay skip.
+	Observed *Observed `codec:",omitempty"`
 }
 
 // CheckpointWrite is the new value of a checkpoint.
@@ -33,7 +35,7 @@ func (r *SaveCheckpoints) decide(d *decision) (Answer, error) {
 	if e == nil || err != nil && !d.streaming(e) {
 		return Answer{}, err
 	}
-	if len(r.Writes) == 0 {
+	if d.record(e, r.Observed); len(r.Writes) == 0 {
 		return Answer{}, nil
 	}
 	step := e.ID().StepID()

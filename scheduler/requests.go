@@ -106,6 +106,7 @@ var kinds = []struct {
 	{87, "stop_at_desk", func() Request { return &StopAtDesk{} }},              // desk.go
 	{88, "wish_mail", func() Request { return &WishMail{} }},                   // desk.go
 	{90, "repair_step", func() Request { return &RepairStep{} }},               // repair.go
+	{92, "read_calls", func() Request { return &ReadCalls{} }},                 // replay.go
 }
 
 // Name of a request, for logs.
@@ -127,7 +128,7 @@ func Lazy(r Request) bool {
 	case *RegisterGroup, *AddDependency, *ExtendLease, *EndLease:
 		return true
 	case *SaveCheckpoints:
-		return len(r.Writes) > 0 // without any it asks whether the earlier ones are stored
+		return len(r.Writes) > 0 || r.Observed != nil // without any it asks whether the earlier ones are stored
 	}
 	return false
 }
@@ -166,6 +167,10 @@ type Answer struct {
 	Webhook  string `codec:"wh,omitempty"`
 	Sealed   string `codec:"ws,omitempty"`
 	Repeated bool   `codec:"wr,omitempty"`
+	// Replaces is the number of an earlier step for the same call, which the new one runs again.
+	Replaces int `codec:"rp,omitempty"`
+	// Calls answer ReadCalls.
+	Calls *Calls `codec:"cl,omitempty"`
 }
 
 // Reply answers one request, after its entry was committed.

@@ -15,6 +15,9 @@ type RerunStep struct {
 	Workspace, Step string
 	// SameVersion runs the deployed code of the latest attempt again, instead of the current version.
 	SameVersion bool `codec:",omitempty"`
+	// KeepFailures says whether failures that a durable step has handled are replayed. If it is nil,
+	// only a strict run replays them.
+	KeepFailures *bool `codec:",omitempty"`
 }
 
 func (r *RerunStep) decide(d *decision) (Answer, error) {
@@ -52,6 +55,9 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 	}
 	e := d.newAttempt(step, r.Workspace, latest.Attempt+1, latest.Tier)
 	e.Lap, e.CreatedBy, e.Expects = latest.Lap, d.creator(), expectsAfter(latest)
+	if r.KeepFailures != nil {
+		e.KeepsFailures, e.ForgetsFailures = *r.KeepFailures, !*r.KeepFailures
+	}
 	if !r.SameVersion {
 		d.renew(e)
 	} else if err := d.reuse(e); err != nil {

@@ -26,6 +26,8 @@ type SubmitStep struct {
 	Streams string
 	// Item is set for an item of a map that was in a batch before.
 	Item *ItemCall `codec:",omitempty"`
+	// Replay is only set in durable runs.
+	Replay Replay `codec:",omitempty"`
 }
 
 // CallOptions are what only calls can say, and submissions cannot. The agent reads them straight from what Python sends, by the names in JSON.
@@ -104,8 +106,11 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 			key += " " + d.homeOf(parent)
 		}
 	}
+	own := run.Durable && r.Memo == nil
+	if found := d.replayed(parent, r, key, own); found != nil {
+		return d.hit(parent, r, found), nil
+	}
 	if key != "" {
-		own := run.Durable && r.Memo == nil
 		found := d.failedRepair(parent, key)
 		if found == nil {
 			found = d.memoised(parent, key, own, arguments)
@@ -117,7 +122,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 			if own {
 				found = firstAttempt(&d.View, found) // as the call was answered, so that handles passed on are equal again
 			}
-			return d.hit(parent, r, found), nil
+			return d.recordCall(parent, r, d.hit(parent, r, found)), nil
 		}
 	} else if found := d.repairedFor(parent, r, arguments); found != nil {
 		return d.hit(parent, r, found), nil
@@ -125,6 +130,10 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	stands := d.failureStands(item, parent)
 	if stands && item.Unrecorded {
 		return foundAnswer(item.Batch, r), nil
+	}
+	replaces := d.replaced(parent, key)
+	if r.Replay.OnlyRecorded && replaces == 0 && key != "" && !r.SameNode && item == nil {
+		return Answer{}, refuse(CodeNewCall, "no earlier attempt has made this call")
 	}
 	run.Steps++
 	step := &state.Step{
@@ -137,7 +146,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	}
 	d.Put(&run)
 	d.Put(step)
-	if key != "" && run.Durable && r.Memo == nil {
+	if key != "" && own {
 		d.inherit(step, parent.Workspace)
 	}
 	if first := d.newAttempt(step, parent.Workspace, 1, state.TierChild); stands {
@@ -145,7 +154,9 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	} else {
 		d.queue(first, step.Delay)
 	}
-	return childAnswer(step), nil
+	answer := childAnswer(step)
+	answer.Replaces = replaces
+	return d.recordCall(parent, r, answer), nil
 }
 
 // setOptions checks how a call is to be made and keeps it in its step, which has its arguments.

@@ -22,6 +22,9 @@ type Suspend struct {
 	// Stream is one that it waits for instead, "" for none: the next attempt starts when Item is there, or the stream has ended.
 	Stream string `codec:",omitempty"`
 	Item   int64  `codec:",omitempty"`
+	// Replays makes the next attempt replay this one, as it does after a wait for Handles or Stream.
+	// It is set for sleep() and a drain, but not for suspend().
+	Replays bool `codec:",omitempty"`
 }
 
 func (r *Suspend) session() *string { return &r.Session }
@@ -55,6 +58,9 @@ func (r *Suspend) decide(d *decision) (Answer, error) {
 	next := d.newAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
 	next.Failures, next.Lap = e.Failures, e.Lap // it counts as neither failure nor success
 	next.Expects = e.Expects
+	if d.Run(e.Run).Durable && (r.Replays || len(r.Handles) > 0 || r.Stream != "") {
+		replays(e, next)
+	}
 	if step.Durable {
 		next.DeferKey = "" // as resume has it
 		if !d.progressed(e) {

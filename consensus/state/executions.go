@@ -78,6 +78,14 @@ type Execution struct {
 	FailedItems int `codec:"~f,omitempty"`
 	// Repair is nil unless a person has repaired the step with this attempt.
 	Repair *Repair `codec:"~r,omitempty"`
+	// ReplaysFrom is the first of the interrupted attempts that this one resumes, or 0 if it starts
+	// after a failure, a rerun or suspend().
+	ReplaysFrom int `codec:"~p,omitempty"`
+	// KeepsFailures and ForgetsFailures are what a rerun was asked to do with handled failures.
+	KeepsFailures   bool `codec:"~k,omitempty"`
+	ForgetsFailures bool `codec:"~g,omitempty"`
+	// Warnings say where a replay may have repeated or dropped a call.
+	Warnings []string `codec:"~w,omitempty"`
 }
 
 // LeaseOver is the Lease of an execution of which nothing can be alive any more.

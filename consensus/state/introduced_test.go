@@ -16,6 +16,7 @@ var kept = []string{
 	"inputs ReusedBy",
 	"steps Item",
 }
+var kept = []string{"executions ReplaysFrom", "executions Warnings"}
 
 // testdata/fields.baseline lists the fields of all rows as of the released schema. A later field
 // or table needs a row with a higher number in Introduced, unless it is listed in kept.

@@ -16,6 +16,7 @@ var runTables = []struct {
 	{TableExecutions, func(run string) string { return run + "\x00" }},
 	{TableInputs, func(run string) string { return run + "\x00" }},
 	{TableCheckpoints, func(run string) string { return run + "\x00" }},
+	{TableHistory, func(run string) string { return run + "\x00" }},
 	{TableDependencies, func(run string) string { return run + ":" }}, // keys of these begin with an execution's id
 	{TableStreams, func(run string) string { return run + ":" }},
 	{TableChunks, func(run string) string { return run + ":" }},

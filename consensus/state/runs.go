@@ -27,6 +27,8 @@ type Run struct {
 	// Durable: a call is known by its caller's step, its arguments and how many equal ones came before it, unless it says
 	// otherwise by its own memo.
 	Durable bool `codec:"du,omitempty"`
+	// Strict reports that a step fails instead of making a new call in place of a recorded one.
+	Strict bool `codec:"~t,omitempty"`
 	// CreatedBy is the id of the token with which it was submitted, or a user (scheduler.Principal.Creator), "" for none.
 	CreatedBy string `codec:"by,omitempty"`
 	// ScheduledAt is the time for which the run was planned, milliseconds; 0 = for none. Runs that it calls have the same.

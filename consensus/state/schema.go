@@ -58,6 +58,13 @@ var Introduced = Formats{
 	{Schema: 2, Release: "0.1.0", What: "repairing a step", Table: TableSteps, Field: "Edited"},
 	{Schema: 2, Release: "0.1.0", What: "repairing a step", Table: TableExecutions, Field: "Repair"},
 	{Schema: 3, Release: "0.2.0", What: "reuse_answer=False", Request: "submit_input", Field: "Ordinal"},
+	{Schema: 3, Release: "0.2.0", What: "recording what a durable run observes", Table: TableHistory},
+	{Schema: 3, Release: "0.2.0", What: "recording what a durable run observes", Request: "save_checkpoints", Field: "Observed"},
+	{Schema: 3, Release: "0.2.0", What: "recording what a durable run observes", Request: "read_calls"},
+	{Schema: 3, Release: "0.2.0", What: "strict=True", Table: TableRuns, Field: "Strict"},
+	{Schema: 3, Release: "0.2.0", What: "--keep-failures", Request: "rerun_step", Field: "KeepFailures"},
+	{Schema: 3, Release: "0.2.0", What: "--keep-failures", Table: TableExecutions, Field: "KeepsFailures"},
+	{Schema: 3, Release: "0.2.0", What: "--keep-failures", Table: TableExecutions, Field: "ForgetsFailures"},
 }
 
 // Format is something that nodes write into the log or send to each other, and that older ones do not understand.

@@ -52,6 +52,7 @@ const (
 	TableCalendars    Table = 44
 	TableWebhooks     Table = 46
 	TableDeskRuns     Table = 48
+	TableHistory      Table = 50
 )
 
 // spec describes one table: its number, its name, an empty row, and its indexes beside "id", the one by the rows' own keys.
@@ -200,6 +201,7 @@ var specs = []spec{
 		by("created", func(r *DeskRun) (string, bool) { return be8(r.CreatedAt) + r.key(), true }),
 		by("wished", func(r *DeskRun) (string, bool) { return r.key(), r.Wished() }),
 	}, 0},
+	{TableHistory, "history", func() Row { return &Observations{} }, nil, 0},
 }
 
 // maxIndexes is how many indexes a table has at most, "id" among them.

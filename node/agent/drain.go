@@ -190,7 +190,7 @@ func (a *Agent) moveLocked() (left, stuck []string, computing bool) {
 		case e.movableLocked():
 			e.moving = true
 			stuck = append(stuck, e.describeLocked()+" and is to go on elsewhere")
-			var leave scheduler.Request = &scheduler.Suspend{Execution: id}
+			var leave scheduler.Request = &scheduler.Suspend{Execution: id, Replays: true}
 			if len(e.sameNode) > 0 { // the next attempt calls these again, as after a loss, because their files stay here
 				leave = &scheduler.ReportResult{Execution: id, Result: state.Result{Type: state.ResultAbandoned, Reason: "node " + a.Open.NodeName + " was stopped"}}
 			}
@@ -218,7 +218,7 @@ func (e *execution) movableLocked() bool {
 		return false
 	}
 	for _, q := range e.selects {
-		if slices.ContainsFunc(q.handles, func(id string) bool { return e.sameNode[id] }) {
+		if q.request.Pinned || slices.ContainsFunc(q.handles, func(id string) bool { return e.sameNode[id] }) {
 			return false
 		}
 	}

@@ -32,6 +32,8 @@ type execution struct {
 	equal map[string]int
 	// asks counts the questions with reuse_answer=False by their key. Only effects touches it.
 	asks map[string]int
+	// history is nil unless its run is durable and the mesh records observations.
+	history *history
 	// lost says why checkpoints were not saved, nil once the process knows it. Only effects touches it.
 	lost   error
 	ctx    context.Context // ends with the process, or with the agent
@@ -83,6 +85,7 @@ func (a *Agent) assigned(w *wire.Assign) {
 	e := &execution{a: a, id: w.Execution, run: id.Run, assign: w, selects: map[int64]*selecting{}, files: newAssetFiles(), accepted: a.Clock(),
 		reads: map[int64]*subscription{}, idleWaits: map[int64]bool{}, backlog: semaphore.NewWeighted(maxBacklog)}
 	e.ctx, e.cancel = context.WithCancel(a.Ctx)
+	e.history = newHistory(w.History)
 	e.series = newSeries(e.keepMetric, e.warnMetric)
 	a.executions[e.id] = e
 	a.stir()
@@ -140,6 +143,7 @@ func (e *execution) start() {
 		e.fail(err.Error())
 		return
 	}
+	job.History = e.historyForPython()
 	for e.admitted() {
 		err := e.a.Runner.Run(job, e)
 		if errors.Is(err, pyexec.ErrFenced) {
@@ -272,6 +276,7 @@ func (e *execution) Result(r pyexec.Result) {
 		e.a.mu.Lock()
 		e.failedItems = r.FailedItems
 		e.a.mu.Unlock()
+		e.warnIfDiverged(result.Type == state.ResultValue)
 		e.report(result)
 	})
 }

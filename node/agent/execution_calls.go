@@ -20,7 +20,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 	received := time.Now()
 	r := &scheduler.SubmitStep{Parent: e.id, Number: req.Number, Module: req.Module, Target: req.Target, Type: state.TargetType(req.Type),
 		Given: scheduler.Given(slices.Values(req.Fields))}
-	wrong := readOptions(r, req.Options)
+	hints, wrong := readOptions(r, req.Options)
 	e.do(func() {
 		if wrong != nil {
 			reply(pyexec.SubmitReply{}, wrong)
@@ -35,10 +35,14 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 			r.Arguments = append(r.Arguments, arg)
 		}
 		r.Item = e.itemCall(req.Item)
-		e.count(r)
-		e.calling(1)
-		e.ask(r, func(p scheduler.Reply) {
-			e.calling(-1)
+		if !e.count(r, hints.Site) {
+			return
+		}
+		e.a.mu.Lock()
+		defer e.a.mu.Unlock()
+		e.calls++
+		e.callLocked(&call{r, hints, func(p scheduler.Reply) {
+			e.callAnswered()
 			if p.Err != nil {
 				reply(pyexec.SubmitReply{}, &pyexec.RequestError{Code: "submit_error", Message: p.Err.Message})
 				return
@@ -48,7 +52,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 			}
 			e.a.Trace.Noted(p.Answer.ExecutionID, "submit_received", received)
 			reply(pyexec.SubmitReply{ExecutionID: p.Answer.ExecutionID, Module: p.Answer.Module, Target: p.Answer.Target}, nil)
-		})
+		}})
 	})
 }
 
@@ -62,24 +66,27 @@ func (e *execution) calledHere(id string) {
 	e.sameNode[id] = true
 }
 
-// calling counts the calls that wait for the leader.
-func (e *execution) calling(change int) {
+// callAnswered notes that one call less waits for the leader.
+func (e *execution) callAnswered() {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
-	e.calls += change
+	e.calls--
 }
 
 // count numbers the equal calls of an execution in a durable run, so that each of them finds its own earlier result.
-func (e *execution) count(r *scheduler.SubmitStep) {
+// It returns false if the execution has failed because the number is ambiguous.
+func (e *execution) count(r *scheduler.SubmitStep, site string) bool {
 	if !e.assign.RunDurable || r.Type == scheduler.TypeItem {
-		return
+		return true
 	}
 	if e.equal == nil {
 		e.equal = map[string]int{}
 	}
 	key := scheduler.CallKey(r)
 	r.Equal = e.equal[key]
-	e.equal[key]++
+	ok := e.identify(r, key, site)
+	e.equal[key] = r.Equal + 1
+	return ok
 }
 
 // ask sends a request in the name of the execution's session.

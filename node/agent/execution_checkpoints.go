@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/journal"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -17,6 +18,8 @@ const maxUnsaved = 64 << 10
 type checkpointWrites struct {
 	list  []scheduler.CheckpointWrite
 	bytes int
+	// observed is committed together with the writes.
+	observed []state.Observation
 }
 
 // add takes over writes that belong together. Of several writes to one checkpoint, the newest counts.
@@ -62,21 +65,38 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 		for _, name := range update.Reset {
 			writes = append(writes, scheduler.CheckpointWrite{Name: name})
 		}
+		if len(writes) > 0 && e.failIfHeld() { // the checkpoint would claim that the held call was made
+			return
+		}
 		e.a.mu.Lock()
-		defer e.a.mu.Unlock()
-		if e.unsaved.add(writes...); e.saving == 0 || e.unsaved.bytes > maxUnsaved {
+		observed, err := e.observedLocked(&update)
+		e.unsaved.observed = append(e.unsaved.observed, observed...)
+		// Observations on their own precede a request that they may have influenced.
+		if e.unsaved.add(writes...); e.saving == 0 || e.unsaved.bytes > maxUnsaved || len(writes) == 0 {
 			e.saveLocked()
+		}
+		e.a.mu.Unlock()
+		if err != nil {
+			e.unsavable(err.Error())
+		}
+		for _, text := range update.Warnings {
+			e.warn(text)
 		}
 	})
 }
 
 // saveLocked sends the collected checkpoints. Later requests of the process are decided after them. mu is held.
 func (e *execution) saveLocked() {
-	if len(e.unsaved.list) == 0 {
+	if len(e.unsaved.list) == 0 && len(e.unsaved.observed) == 0 {
 		return
 	}
 	e.writeLocked() // a checkpoint may say that an item was handed over
 	r := &scheduler.SaveCheckpoints{Execution: e.id, Writes: e.unsaved.list}
+	for _, batch := range e.history.batchesLocked(e.unsaved.observed) {
+		if r.Observed = batch; batch.More {
+			e.askLocked(&scheduler.SaveCheckpoints{Execution: e.id, Observed: batch}, nil)
+		}
+	}
 	e.unsaved = checkpointWrites{}
 	e.saving++
 	e.askLocked(r, func(p scheduler.Reply) {

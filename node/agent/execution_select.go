@@ -23,6 +23,7 @@ type selecting struct {
 }
 
 // Select waits for the first of some executions and inputs to be final. The lowest index wins among those that are.
+// Without handles it sleeps: it waits for its timeout, and uses no slot meanwhile.
 func (e *execution) Select(req pyexec.SelectRequest, reply func(*pyexec.Outcome, error)) {
 	e.do(func() {
 		if len(req.Handles) == 1 && req.Handles[0].Type == state.KindStream {
@@ -30,7 +31,7 @@ func (e *execution) Select(req pyexec.SelectRequest, reply func(*pyexec.Outcome,
 			return
 		}
 		handles, err := selectHandles(req.Handles)
-		if err == nil && len(handles) == 0 {
+		if err == nil && len(handles) == 0 && (req.Timeout == nil || req.Suspend) {
 			err = &pyexec.RequestError{Code: "select_error", Message: "select needs at least one handle"}
 		}
 		if err != nil {

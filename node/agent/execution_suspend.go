@@ -12,7 +12,11 @@ import (
 // Suspend ends the execution without an outcome, and another attempt follows it. Earlier requests of the execution are decided first.
 func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 	e.do(func() {
-		r := &scheduler.Suspend{Execution: e.id, Delay: int64(req.Delay), ExecuteAfter: int64(req.ExecuteAfter)}
+		if e.failIfHeld() {
+			return
+		}
+		e.warnIfDiverged(false)
+		r := &scheduler.Suspend{Execution: e.id, Delay: int64(req.Delay), ExecuteAfter: int64(req.ExecuteAfter), Replays: req.Replays}
 		if r.Delay > 0 {
 			r.ExecuteAfter = 0 // it was counted by another clock
 		}

@@ -13,6 +13,7 @@ import (
 type options struct {
 	// CallOptions have the same form for the scheduler, so a new one needs nothing here.
 	scheduler.CallOptions
+	callHints
 	WaitFor   []int               `json:"wait_for"`
 	Cache     *pyexec.Cache       `json:"cache"`
 	Defer     *pyexec.Defer       `json:"defer"`
@@ -29,13 +30,18 @@ type options struct {
 }
 
 // readOptions is the one place where the options of a call are read.
-func readOptions(r *scheduler.SubmitStep, text json.RawMessage) (err error) {
+func readOptions(r *scheduler.SubmitStep, text json.RawMessage) (callHints, error) {
 	var o options
 	if len(text) > 0 {
 		if err := json.Unmarshal(text, &o); err != nil {
-			return &pyexec.RequestError{Code: "parse_error", Message: err.Error()}
+			return callHints{}, &pyexec.RequestError{Code: "parse_error", Message: err.Error()}
 		}
 	}
+	return o.callHints, o.fill(r)
+}
+
+// fill puts the options into a request.
+func (o *options) fill(r *scheduler.SubmitStep) (err error) {
 	r.CallOptions, r.Once = o.CallOptions, o.Restart != nil && !*o.Restart
 	r.Options = state.Options{WaitFor: o.WaitFor, Delay: int64(o.Delay), Timeout: int64(o.Timeout), Lease: int64(o.Lease), Requires: o.Requires,
 		Recurrent: o.Recurrent, Durable: o.Durable}

@@ -64,7 +64,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 		a.Arguments, a.TimeoutMS, a.StepDurable, a.Items, a.Streams = s.Arguments, s.Timeout, s.Durable, s.Items, s.Streams
 		a.Edited = s.Edited
 	}
-	a.Checkpoints = scheduler.Checkpoints(view, e)
+	a.Checkpoints, a.History = scheduler.Checkpoints(view, e), scheduler.HistoryOf(view, e)
 	if h := view.Hold(e); h != nil {
 		a.GPUs = h.GPUs
 	}

@@ -151,6 +151,8 @@ type Assign struct {
 	GPUs []int `codec:"g,omitempty"`
 	// Checkpoints are what earlier attempts have left.
 	Checkpoints []scheduler.CheckpointWrite `codec:"cp,omitempty"`
+	// History is what a step of a durable run replays. An older leader sends none.
+	History *scheduler.History `codec:"hi,omitempty"`
 	// Items and Streams are fields of the step.
 	Items   int    `codec:"it,omitempty"`
 	Streams string `codec:"sm,omitempty"`
@@ -211,6 +213,9 @@ func (f *Frame) size() int {
 		}
 		for _, c := range f.Assign.Checkpoints {
 			n += len(c.Value.Data)
+		}
+		if h := f.Assign.History; h != nil {
+			n += 48*len(h.Observations) + 16*len(h.Calls)
 		}
 	case f.Outcome != nil && f.Outcome.Result != nil && f.Outcome.Result.Value != nil:
 		n += len(f.Outcome.Result.Value.Data)

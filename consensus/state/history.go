@@ -1,0 +1,73 @@
+package state
+
+import "iter"
+
+// Observations is a batch of what one attempt of a durable step has observed. The batches of all
+// attempts are the step's history, which later attempts replay. Rows are only ever added.
+type Observations struct {
+	rowCommon
+	Run     string `codec:"r"`
+	Step    int    `codec:"s"`
+	Attempt int    `codec:"a"`
+	// Number orders the batches of an attempt.
+	Number int64         `codec:"n"`
+	List   []Observation `codec:"l"`
+	// More reports that the batch only counts together with the next one.
+	More bool `codec:"m,omitempty"`
+}
+
+// Observation is one thing that a step has observed. The JSON names are those of the Python package.
+type Observation struct {
+	// ID is unique within the step, or 0 if nothing can refer to the observation.
+	ID   int64           `codec:"i,omitempty" json:"id,omitempty"`
+	Kind ObservationKind `codec:"k" json:"kind"`
+	// Key and Value depend on the kind.
+	Key   string `codec:"y,omitempty" json:"key,omitempty"`
+	Value int64  `codec:"v,omitempty" json:"value,omitempty"`
+	// Call identifies a call by its content and by how many equal calls came before it.
+	Call string `codec:"c,omitempty" json:"call,omitempty"`
+	// Request is the number of the attempt's next request. It orders observations and calls.
+	Request int64 `codec:"q,omitempty" json:"request,omitempty"`
+}
+
+// ObservationKind says what was observed. The values are stored.
+type ObservationKind string
+
+// The kinds of observations.
+const (
+	// ObservedWinner: the handle Key won a select.
+	ObservedWinner ObservationKind = "winner"
+	// ObservedEmpty: Value polls of the handle Key found nothing.
+	ObservedEmpty ObservationKind = "empty"
+	// ObservedResult: the event loop was given the result that the wait Key asked for.
+	ObservedResult ObservationKind = "result"
+	// ObservedTimer: the event loop's timer Key fired Value times in a row.
+	ObservedTimer ObservationKind = "timer"
+	// ObservedNow: now() returned Value, in microseconds since 1970.
+	ObservedNow ObservationKind = "now"
+	// ObservedSleep: a sleep of Key milliseconds began at Value, in microseconds since 1970.
+	ObservedSleep ObservationKind = "sleep"
+	// ObservedFailure: the step saw the handle or stream Key fail, or cancelled it.
+	ObservedFailure ObservationKind = "failure"
+	// ObservedLoser: the execution Key lost a select, and was cancelled for it.
+	ObservedLoser ObservationKind = "loser"
+	// ObservedCall: Call, which has a memo option, was answered with the execution Key.
+	ObservedCall ObservationKind = "call"
+	// ObservedCheckpoint: the step set a checkpoint, so later attempts may skip earlier calls.
+	ObservedCheckpoint ObservationKind = "checkpoint"
+	// ObservedDone: Call belongs to a turn of a loop that a checkpoint has completed, so an equal
+	// call of a later attempt is a new one. With a Key, that only holds outside the call site Key.
+	ObservedDone ObservationKind = "done"
+	// ObservedSkip: the observation with the ID Value will not be made again.
+	ObservedSkip ObservationKind = "skip"
+)
+
+func (*Observations) table() Table { return TableHistory }
+func (o *Observations) key() string {
+	return executionKey(ExecutionID{Run: o.Run, Step: o.Step, Attempt: o.Attempt}) + be8(o.Number)
+}
+
+// Observations walks the batches of an attempt in order.
+func (v *View) Observations(id ExecutionID) iter.Seq[*Observations] {
+	return walk[*Observations](v, TableHistory, "id", executionKey(id), "")
+}

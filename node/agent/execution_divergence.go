@@ -1,0 +1,220 @@
+package agent
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/brief"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+const (
+	// holdTimeout is how long a strict execution may hold a new call without repeating a recorded one.
+	holdTimeout = 30 * time.Second
+	// readTimeout is how long the leader may take to describe a recorded call.
+	readTimeout = 10 * time.Second
+	// typeNondeterminism is the type of the error with which a strict execution fails.
+	typeNondeterminism = "NondeterminismError"
+)
+
+// divergence tracks whether a resumed execution repeats the calls of its earlier attempts.
+type divergence struct {
+	unmatched map[int]string // targets of the recorded calls not made yet, by step number
+	byTarget  map[string]int // counts of those
+	// ahead is callHints.Ahead of the latest call.
+	ahead []string
+	// suspect reports that a new call was made while recorded ones were unmatched.
+	suspect bool
+	held    []*call
+	asking  int // calls that the leader has not answered
+	timer   *time.Timer
+}
+
+// callHints are what Python says about a call of a durable run.
+type callHints struct {
+	// Site is where the call is written, if the function uses checkpoints.
+	Site string `json:"site"`
+	// Ahead are the targets of parallel maps. How far ahead these submit depends on timing.
+	Ahead []string `json:"ahead"`
+	// Blocks reports that the process can do nothing else until the call is answered.
+	Blocks bool `json:"blocks"`
+}
+
+// call is a request with what to do once it is decided.
+type call struct {
+	*scheduler.SubmitStep
+	callHints
+	done func(scheduler.Reply)
+}
+
+func newDivergence(calls []scheduler.RecordedCall) divergence {
+	d := divergence{unmatched: map[int]string{}, byTarget: map[string]int{}}
+	for _, c := range calls {
+		d.unmatched[c.Step] = c.Target
+		d.byTarget[c.Target]++
+	}
+	return d
+}
+
+// expects reports whether recorded calls are still to be made, apart from those of some targets.
+func (d *divergence) expects(except []string) bool {
+	n := len(d.unmatched)
+	for _, target := range except {
+		n -= d.byTarget[target]
+	}
+	return n > 0
+}
+
+// match reports whether a step was a recorded call that had not been made yet.
+func (d *divergence) match(step int) bool {
+	target, ok := d.unmatched[step]
+	if ok {
+		delete(d.unmatched, step)
+		d.byTarget[target]--
+	}
+	return ok
+}
+
+// firstUnmatched returns the step of the oldest recorded call that is still expected, 0 if none is.
+func (d *divergence) firstUnmatched(except []string) (first int) {
+	for step, target := range d.unmatched {
+		if (first == 0 || step < first) && !slices.Contains(except, target) {
+			first = step
+		}
+	}
+	return first
+}
+
+// callLocked sends a call. In a strict run, a new call is held until all recorded calls were made.
+func (e *execution) callLocked(c *call) {
+	h := e.history
+	if h == nil {
+		e.askLocked(c.SubmitStep, c.done)
+		return
+	}
+	c.Replay.OnlyRecorded, h.ahead = h.strict && h.expects(c.Ahead), c.Ahead
+	h.asking++
+	e.askLocked(c.SubmitStep, func(p scheduler.Reply) {
+		held := p.Err != nil && p.Err.Code == scheduler.CodeNewCall
+		e.a.mu.Lock()
+		h.asking--
+		if held {
+			h.held = append(h.held, c)
+		} else if id, ok := state.ParseExecutionID(p.Answer.ExecutionID); ok {
+			h.callsOf[p.Answer.ExecutionID] = append(h.callsOf[p.Answer.ExecutionID], c.Replay.Call)
+			if !h.match(id.Step) && !h.match(p.Answer.Replaces) && h.expects(c.Ahead) {
+				h.suspect = true
+			}
+		}
+		e.releaseLocked()
+		e.a.mu.Unlock()
+		if !held {
+			c.done(p)
+		}
+	})
+}
+
+// releaseLocked sends the held calls that need not wait any longer, and fails the execution if the
+// others cannot be released.
+func (e *execution) releaseLocked() {
+	h := e.history
+	if len(h.held) == 0 || h.asking > 0 {
+		return
+	}
+	if h.timer != nil {
+		h.timer.Stop()
+	}
+	held := h.held
+	h.held = nil
+	for _, c := range held {
+		if h.expects(c.Ahead) {
+			h.held = append(h.held, c)
+		} else {
+			e.callLocked(c)
+		}
+	}
+	if len(h.held) == 0 || h.asking > 0 {
+		return
+	}
+	wait := holdTimeout
+	if slices.ContainsFunc(h.held, func(c *call) bool { return c.Blocks }) {
+		wait = 0
+	}
+	h.timer = time.AfterFunc(wait, func() { e.do(func() { e.failIfHeld() }) })
+}
+
+// failIfHeld fails the execution if it holds a call, and reports whether it did. Only effects calls it.
+func (e *execution) failIfHeld() bool {
+	e.a.mu.Lock()
+	h := e.history
+	if h == nil || len(h.held) == 0 || h.asking > 0 || e.ended {
+		e.a.mu.Unlock()
+		return false
+	}
+	c := h.held[0]
+	step := h.firstUnmatched(c.Ahead)
+	before := scheduler.Call{Target: h.unmatched[step]}
+	e.a.mu.Unlock()
+	if read := e.readCalls(step); read != nil {
+		before = read.Before
+	}
+	e.failStrict(e.describeDivergence(before, scheduler.Call{Target: c.Target, Arguments: c.Arguments}) + " The new call was not started.")
+	return true
+}
+
+// failStrict ends the execution with an error that its code cannot catch and that no retry follows.
+func (e *execution) failStrict(message string) {
+	e.report(state.Result{Type: state.ResultError,
+		Error: &state.Error{Type: typeNondeterminism, Message: e.mask.Load().Text(message), Retryable: new(false), Where: e.where()}})
+	e.a.Runner.Kill(e.id)
+}
+
+// warnIfDiverged warns if a new call has taken the place of a recorded one. complete reports that
+// the function has returned, so that it can no longer make the recorded call. Only effects calls it.
+func (e *execution) warnIfDiverged(complete bool) {
+	e.a.mu.Lock()
+	step := 0
+	if h := e.history; h != nil && (complete || h.suspect) && !e.reported {
+		step = h.firstUnmatched(h.ahead)
+	}
+	e.a.mu.Unlock()
+	if step == 0 {
+		return
+	}
+	if read := e.readCalls(step); read != nil && read.Instead != nil {
+		e.warn(e.describeDivergence(read.Before, *read.Instead) + " With strict=True, the run fails before such a call starts.")
+	}
+}
+
+// readCalls asks the leader for a recorded call. It returns nil if no answer comes.
+func (e *execution) readCalls(step int) *scheduler.Calls {
+	answer := make(chan *scheduler.Calls, 1)
+	e.ask(&scheduler.ReadCalls{Execution: e.id, Step: step}, func(p scheduler.Reply) { answer <- p.Answer.Calls })
+	select {
+	case calls := <-answer:
+		return calls
+	case <-time.After(readTimeout):
+	case <-e.ctx.Done():
+	}
+	return nil
+}
+
+// describeDivergence shows two calls side by side.
+func (e *execution) describeDivergence(before, now scheduler.Call) string {
+	text := fmt.Sprintf("%s is not deterministic: when it ran again, it made a new call in place of an earlier one.\n  before: %s\n  now:    %s\n",
+		e.assign.Target, brief.Call(before.Target, before.Arguments), brief.Call(now.Target, now.Arguments))
+	if before.Target == now.Target {
+		key := func(v state.Value) string {
+			return scheduler.CallKey(&scheduler.SubmitStep{Arguments: []state.Value{v}})
+		}
+		for i := range min(len(before.Arguments), len(now.Arguments)) {
+			if key(before.Arguments[i]) != key(now.Arguments[i]) {
+				text += fmt.Sprintf("Argument %d differs: it was %s, and is now %s.\n", i+1, brief.Arguments(before.Arguments[i:i+1]), brief.Arguments(now.Arguments[i:i+1]))
+				break
+			}
+		}
+	}
+	return text + "Take the time from coflux.now(), and random numbers and outside data from tasks."
+}

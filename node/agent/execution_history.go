@@ -1,0 +1,180 @@
+package agent
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+const (
+	// maxHistory is how many observations a step keeps. All of them travel with each attempt.
+	maxHistory = 200_000
+	// maxBatch is how many observations one request carries, so that it fits an entry.
+	maxBatch = 1000
+)
+
+// history is what an execution of a durable run replays and records. It is guarded by a.mu, except
+// that effects may read what only it writes: done, answers, callOf and strict.
+type history struct {
+	// done maps the calls of completed turns to the call site that may repeat them, "" for none.
+	done map[string]string
+	// answers maps calls to the executions that have to answer them.
+	answers map[string]string
+	// callOf maps the request numbers of this attempt to calls, and callsOf maps execution ids.
+	callOf  map[int64]string
+	callsOf map[string][]string
+	size    int   // observations of all attempts
+	batches int64 // sent by this attempt
+	strict  bool
+	divergence
+}
+
+// newHistory returns nil if nothing is recorded.
+func newHistory(h *scheduler.History) *history {
+	if h == nil || h.Unavailable != "" {
+		return nil
+	}
+	own := &history{done: map[string]string{}, answers: map[string]string{}, callOf: map[int64]string{}, callsOf: map[string][]string{},
+		size: len(h.Observations), strict: h.Strict, divergence: newDivergence(h.Calls)}
+	for _, o := range h.Observations {
+		switch {
+		case o.Kind == state.ObservedDone:
+			own.done[o.Call] = o.Key
+		case o.Call != "":
+			own.answers[o.Call] = o.Key
+		}
+	}
+	return own
+}
+
+// askPrefix starts the Call of a prompt, which Python counts itself.
+const askPrefix = "ask "
+
+// historyForPython returns the part of the history that the process replays, nil outside of a durable run.
+func (e *execution) historyForPython() *pyexec.History {
+	h := e.assign.History
+	switch {
+	case !e.assign.RunDurable:
+		return nil
+	case h == nil:
+		return &pyexec.History{Unavailable: "recording what a durable run observes needs version 0.2.0 or newer on every node, and the leader runs an older one"}
+	}
+	given := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls)}
+	list := slices.DeleteFunc(slices.Clone(h.Observations), func(o state.Observation) bool {
+		return o.Kind == state.ObservedCall || o.Kind == state.ObservedDone && !strings.HasPrefix(o.Call, askPrefix)
+	})
+	if len(list) > 0 {
+		given.Observations, _ = json.Marshal(list) // strings and numbers only
+	}
+	if h.Forgotten != "" {
+		e.warn("In an earlier attempt, " + h.Forgotten + ". That step now runs again, so the workflow may take another path as well. " +
+			"'coflux runs rerun --keep-failures' and strict=True keep such a failure.")
+	}
+	return given
+}
+
+// identify raises the number of a call past its equals in completed turns, and fills in what the
+// history says about it. It returns false if it has failed the execution. Only effects calls it.
+func (e *execution) identify(r *scheduler.SubmitStep, key, site string) bool {
+	h := e.history
+	if h == nil {
+		return true
+	}
+	for ; ; r.Equal++ {
+		call := key[:20] + "#" + strconv.Itoa(r.Equal)
+		repeatsAt, done := h.done[call]
+		if done && (repeatsAt == "" || repeatsAt != site) {
+			continue
+		}
+		h.callOf[r.Number] = call
+		r.Replay = scheduler.Replay{Call: call, Answer: h.answers[call]}
+		if !done {
+			return true
+		}
+		text := fmt.Sprintf("%s() was called with equal arguments before a checkpoint was set, and the function has reached the same call again. "+
+			"That may be a replay or the next turn of a loop. If each turn needs its own call, write a 'while' loop around the call and the checkpoint, "+
+			"or pass the value of the checkpoint as an argument.", r.Target)
+		if h.strict {
+			e.failStrict(text)
+			return false
+		}
+		e.warn(text + " The call was answered with the earlier result.")
+		return true
+	}
+}
+
+// observedLocked reads what Python has observed, and names the calls that it is about. It adds a
+// warning to the update when the history is full.
+func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []state.Observation, err error) {
+	h := e.history
+	if h == nil {
+		return nil, nil
+	}
+	if update.Strict != nil {
+		h.strict = *update.Strict
+		e.askLocked(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Strict: update.Strict}}, nil)
+	}
+	var given []state.Observation
+	if len(update.Observations) > 0 {
+		if err := json.Unmarshal(update.Observations, &given); err != nil {
+			return nil, fmt.Errorf("observations: %w", err)
+		}
+	}
+	for _, o := range given {
+		calls := []string{o.Call}
+		if o.Kind == state.ObservedDone && o.Call == "" {
+			calls[0], o.Value = h.callOf[o.Value], 0
+		} else if about := h.callsOf[o.Key]; len(about) > 0 && (o.Kind == state.ObservedFailure || o.Kind == state.ObservedLoser) {
+			calls = about
+		}
+		for _, o.Call = range calls {
+			list = append(list, o)
+		}
+	}
+	before := h.size
+	for _, o := range list {
+		switch o.Kind {
+		case state.ObservedSkip:
+			h.size--
+		case state.ObservedCheckpoint:
+		default:
+			h.size++
+		}
+	}
+	if before > maxHistory {
+		h.size = before
+		return nil, nil
+	}
+	if h.size > maxHistory {
+		update.Warnings = append(update.Warnings, fmt.Sprintf("%s has recorded more than %d observations, and records no more. If it is interrupted from here on, "+
+			"it may take another path or skip a call. Split it into child workflows.", e.assign.Target, maxHistory))
+	}
+	return list, nil
+}
+
+// batchesLocked splits observations into requests. They only count once the last one is committed.
+func (h *history) batchesLocked(list []state.Observation) (batches []*scheduler.Observed) {
+	for part := range slices.Chunk(list, maxBatch) {
+		h.batches++
+		batches = append(batches, &scheduler.Observed{Number: h.batches, List: part, More: true})
+	}
+	if len(batches) > 0 {
+		batches[len(batches)-1].More = false
+	}
+	return batches
+}
+
+// warn logs a warning, and stores it with the execution if the mesh records histories.
+func (e *execution) warn(text string) {
+	text = e.mask.Load().Text(text)
+	e.Log(levelWarning, &text, nil)
+	if e.history != nil {
+		e.ask(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Warning: text}}, nil)
+	}
+}

@@ -1,0 +1,293 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// History is what an attempt of a step in a durable run replays. DESIGN.md has the rules.
+type History struct {
+	// Observations are in the order in which they were made.
+	Observations []state.Observation `codec:"o,omitempty"`
+	// NextID is higher than the ID of any observation of the step.
+	NextID int64 `codec:"n,omitempty"`
+	// Calls are the earlier calls that the attempt makes again if it is deterministic.
+	Calls []RecordedCall `codec:"c,omitempty"`
+	// Strict reports that the run fails instead of diverging.
+	Strict bool `codec:"s,omitempty"`
+	// Forgotten describes a failure that an earlier attempt handled and this one does not replay.
+	Forgotten string `codec:"f,omitempty"`
+	// Suspensions is how many attempts in a row have called suspend() without making a new call.
+	Suspensions int `codec:"u,omitempty"`
+	// Unavailable says why nothing can be recorded in this mesh, "" if it can.
+	Unavailable string `codec:"x,omitempty"`
+}
+
+// RecordedCall is a step that an earlier attempt has called.
+type RecordedCall struct {
+	Step   int    `codec:"s"`
+	Target string `codec:"t"`
+}
+
+// historyFormat is what a mesh must support to record observations.
+var historyFormat = state.Format{Schema: 3, Release: "0.2.0", What: "recording what a durable run observes"}
+
+// HistoryOf returns what an attempt replays, or nil if its run is not durable.
+func HistoryOf(v *state.View, e *state.Execution) *History {
+	run := v.Run(e.Run)
+	if run == nil || !run.Durable {
+		return nil
+	}
+	if v.Schema() < historyFormat.Schema {
+		if late := behind(v, historyFormat.Schema); len(late) > 0 {
+			return &History{Unavailable: upgradeNeeded(historyFormat.What, historyFormat.Release, late).Message}
+		}
+	}
+	if e.Attempt == 1 {
+		return &History{NextID: 1, Strict: run.Strict}
+	}
+	return replayFor(v, e).history()
+}
+
+// HistorySoFar returns what a step has recorded up to and including an attempt. Its Forgotten
+// describes what a rerun without KeepFailures would forget.
+func HistorySoFar(v *state.View, e *state.Execution) *History {
+	r := replayFor(v, e)
+	r.add(e)
+	h := r.history()
+	r.retry(false)
+	h.Forgotten = r.forgotten
+	return h
+}
+
+// position orders the observations and calls of a step.
+type position struct {
+	attempt int
+	request int64
+}
+
+func (p position) compare(q position) int {
+	return cmp.Or(cmp.Compare(p.attempt, q.attempt), cmp.Compare(p.request, q.request))
+}
+
+type placedObservation struct {
+	state.Observation
+	at position
+}
+
+type placedCall struct {
+	*state.Step
+	at position
+}
+
+// replay works out a history by going through the attempts of a step in order.
+type replay struct {
+	v           *state.View
+	strict      bool
+	observed    []placedObservation
+	skipped     map[int64]bool
+	lastID      int64
+	calls       []placedCall // that the next attempt is expected to repeat
+	effects     []position   // of all calls and prompts, in order
+	forgotten   string
+	suspensions int
+}
+
+// replayFor returns the state at the start of an attempt.
+func replayFor(v *state.View, e *state.Execution) *replay {
+	r := &replay{v: v, strict: v.Run(e.Run).Strict, skipped: map[int64]bool{}}
+	attempts := []*state.Execution{e}
+	for before := range v.AttemptsBefore(e.ID()) {
+		if before.Lap != e.Lap {
+			break
+		}
+		if v.Inherits(attempts[len(attempts)-1].Workspace, before.Workspace) {
+			attempts = append(attempts, before)
+		}
+	}
+	slices.Reverse(attempts)
+	for i, before := range attempts[:len(attempts)-1] {
+		r.add(before)
+		r.restart(before, attempts[i+1])
+	}
+	return r
+}
+
+// add appends what an attempt has called and observed.
+func (r *replay) add(e *state.Execution) {
+	known := len(r.effects)
+	for s := range r.v.Children(e.ID()) {
+		at := position{e.Attempt, s.Request}
+		r.calls, r.effects = append(r.calls, placedCall{s, at}), append(r.effects, at)
+	}
+	for in := range r.v.InputsOf(e.ID()) {
+		r.effects = append(r.effects, position{e.Attempt, in.Request})
+	}
+	slices.SortFunc(r.effects[known:], position.compare)
+	if len(r.effects) > known {
+		r.suspensions = 0
+	}
+	known = len(r.observed)
+	var batch []state.Observation
+	for row := range r.v.Observations(e.ID()) {
+		if batch = append(batch, row.List...); !row.More {
+			for _, o := range batch {
+				r.observe(placedObservation{o, position{e.Attempt, o.Request}})
+			}
+			batch = nil
+		}
+	}
+	slices.SortStableFunc(r.observed[known:], func(a, b placedObservation) int { return a.at.compare(b.at) })
+}
+
+func (r *replay) observe(o placedObservation) {
+	r.lastID = max(r.lastID, o.ID)
+	switch o.Kind {
+	case state.ObservedSkip:
+		r.skipped[o.Value] = true
+	case state.ObservedCheckpoint:
+		r.calls = r.calls[r.callsBefore(o.at):]
+	default:
+		r.observed = append(r.observed, o)
+	}
+}
+
+// callsBefore counts the expected calls that were made before a position.
+func (r *replay) callsBefore(at position) int {
+	n, _ := slices.BinarySearchFunc(r.calls, at, func(c placedCall, at position) int { return c.at.compare(at) })
+	return n
+}
+
+// restart applies what is forgotten between two attempts.
+func (r *replay) restart(before, next *state.Execution) {
+	r.forgotten = ""
+	switch {
+	case next.ReplaysFrom > 0:
+	case before.Result != nil && before.Result.Type == state.ResultSuspended && before.Result.Retry == next.Attempt:
+		r.suspensions++
+		r.forget(func(placedObservation) bool { return true })
+		r.calls = nil
+	default:
+		r.suspensions = 0
+		r.retry(next.KeepsFailures || r.strict && !next.ForgetsFailures)
+	}
+	if before.Code != next.Code || before.Files != next.Files && next.Files != "" && before.Files != "" || next.Repair != nil && len(next.Repair.Former) > 0 {
+		r.calls = nil // other code or arguments may make other calls, from other call sites
+		r.observed = slices.DeleteFunc(r.observed, func(o placedObservation) bool { return o.Kind == state.ObservedDone && o.Key != "" })
+	}
+}
+
+// forget drops observations. Completed turns stay, like the checkpoints that completed them.
+func (r *replay) forget(drop func(placedObservation) bool) {
+	r.observed = slices.DeleteFunc(r.observed, func(o placedObservation) bool {
+		return r.skipped[o.ID] || o.Kind != state.ObservedDone && drop(o)
+	})
+}
+
+// retry forgets everything from the first unsuccessful step on, so that the step runs again. With
+// keep, failures stay if calls were made after them.
+func (r *replay) retry(keep bool) {
+	losers := map[string]bool{} // cancelling them was a decision, not a failure
+	r.forget(func(o placedObservation) bool {
+		if o.Kind == state.ObservedLoser {
+			losers[o.Key] = r.outcome(o.Key) == state.ResultCancelled && !ranAgain(r.v, o.Key)
+			return !losers[o.Key]
+		}
+		return o.Kind == state.ObservedCall
+	})
+	cut := slices.IndexFunc(r.observed, func(o placedObservation) bool {
+		return r.unsuccessful(o) && !losers[o.Key] && !(keep && r.influenced(o) && !ranAgain(r.v, o.Key))
+	})
+	if cut >= 0 {
+		first := r.observed[cut]
+		if r.influenced(first) {
+			r.forgotten = r.describe(first)
+		}
+		r.calls = r.calls[:r.callsBefore(first.at)]
+		n, _ := slices.BinarySearchFunc(r.effects, first.at, position.compare)
+		r.effects = r.effects[:n]
+		r.observed = append(r.observed[:cut], slices.DeleteFunc(r.observed[cut:], func(o placedObservation) bool { return o.Kind != state.ObservedDone })...)
+	}
+	// A timeout or a time on which no call depends would only make the next attempt fail in the same way.
+	r.forget(func(o placedObservation) bool {
+		return !r.influenced(o) && (o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow)
+	})
+	// Calls without a memo key are made again, and a handle of a step that runs again is a new argument.
+	r.calls = slices.DeleteFunc(r.calls, func(c placedCall) bool { return c.MemoKey == "" || refersToCalls(c.Step) })
+}
+
+// unsuccessful reports whether an observation is about something that a retry runs again.
+func (r *replay) unsuccessful(o placedObservation) bool {
+	if o.Kind != state.ObservedFailure && o.Kind != state.ObservedEmpty {
+		return false
+	}
+	if _, stream := state.ParseStreamID(o.Key); stream {
+		return true
+	}
+	outcome := r.outcome(o.Key)
+	return outcome != state.ResultNone && outcome != state.ResultValue
+}
+
+// outcome returns how an execution has ended. It is ResultNone while it runs, and for an input.
+func (r *replay) outcome(handle string) state.ResultType {
+	if id, ok := state.ParseExecutionID(handle); ok {
+		return cmp.Or(Outcome(r.v, id), &state.Result{}).Type
+	}
+	return state.ResultNone
+}
+
+// influenced reports whether a call or a prompt came after an observation.
+func (r *replay) influenced(o placedObservation) bool {
+	return len(r.effects) > 0 && r.effects[len(r.effects)-1].compare(o.at) >= 0
+}
+
+// describe says which failure an observation is about, and what was called after it.
+func (r *replay) describe(o placedObservation) string {
+	text := "the stream " + o.Key
+	if id, ok := state.ParseExecutionID(o.Key); ok {
+		text = "step " + id.StepID().String()
+		if s := r.v.Step(id.StepID()); s != nil {
+			text = s.Target + " (" + text + ")"
+		}
+	}
+	text += " did not succeed, and the workflow went on"
+	later := map[string]int{}
+	for _, c := range r.calls[r.callsBefore(o.at):] {
+		later[c.Target]++
+	}
+	if len(later) > 0 {
+		text += " to call " + namesText(later)
+	}
+	return text
+}
+
+// ranAgain reports whether a person has rerun or repaired the step of an execution since.
+func ranAgain(v *state.View, execution string) bool {
+	id, _ := state.ParseExecutionID(execution)
+	e := v.Execution(id)
+	if e == nil {
+		return false
+	}
+	return v.LatestAttempt(id.StepID()).Attempt != lastAttempt(v, e).Attempt
+}
+
+func (r *replay) history() *History {
+	h := &History{NextID: r.lastID + 1, Strict: r.strict, Forgotten: r.forgotten, Suspensions: r.suspensions}
+	for _, o := range r.observed {
+		if !r.skipped[o.ID] {
+			h.Observations = append(h.Observations, o.Observation)
+		}
+	}
+	for _, c := range r.calls {
+		if ranAgain(r.v, state.ExecutionID{Run: c.Run, Step: c.Number, Attempt: 1}.String()) {
+			break // it may have another result now, which leads to other calls
+		}
+		if !strings.Contains(c.MemoKey, " ") { // with same_node=True, the key names the node
+			h.Calls = append(h.Calls, RecordedCall{c.Number, c.Target})
+		}
+	}
+	return h
+}

@@ -1,0 +1,185 @@
+package scheduler
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// CodeNewCall refuses a call with OnlyRecorded that no earlier attempt has made.
+const CodeNewCall = "new_call"
+
+// Replay is what an agent says about a call of a durable run, from the history of the caller.
+type Replay struct {
+	// Call is the state.Observation.Call of the call.
+	Call string `codec:"c,omitempty"`
+	// Answer is the execution that the history has for the call, "" if it has none.
+	Answer string `codec:"a,omitempty"`
+	// OnlyRecorded refuses the call with CodeNewCall if it would be new.
+	OnlyRecorded bool `codec:"o,omitempty"`
+}
+
+// replays marks next as an attempt that sees what e has seen, failures included.
+func replays(e, next *state.Execution) {
+	next.ReplaysFrom = cmp.Or(e.ReplaysFrom, e.Attempt)
+}
+
+// replayed returns the execution that answers a call although a memo would not: the one that the
+// history names, or an earlier equal call of the caller (own) that failed. It returns nil if there
+// is none.
+func (d *decision) replayed(parent *state.Execution, r *SubmitStep, key string, own bool) *state.Execution {
+	if id, ok := state.ParseExecutionID(r.Replay.Answer); ok && id.Run == parent.Run {
+		return d.Execution(id)
+	}
+	if !own || parent.ReplaysFrom == 0 {
+		return nil
+	}
+	for e := range d.calledWith(parent, key) {
+		if outcome := Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue {
+			continue
+		}
+		if first := firstAttempt(&d.View, e); d.answeredSince(first, parent) && !ranAgain(&d.View, first.ID().String()) {
+			return first
+		}
+	}
+	return nil
+}
+
+// calledWith walks the executions with a memo key that a caller can see, failed ones first.
+func (d *decision) calledWith(parent *state.Execution, key string) iter.Seq[*state.Execution] {
+	return func(yield func(*state.Execution) bool) {
+		for w := range d.Lineage(parent.Workspace) {
+			for _, newestFirst := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, w.ID, key), d.Memoised(parent.Run, w.ID, key)} {
+				for e := range newestFirst {
+					if !yield(e) {
+						return
+					}
+					break
+				}
+			}
+		}
+	}
+}
+
+// answeredSince reports whether e answered a call of one of the attempts that parent replays.
+func (d *decision) answeredSince(e, parent *state.Execution) bool {
+	replayed := func(execution string) bool {
+		id, _ := state.ParseExecutionID(execution)
+		return id.StepID() == parent.ID().StepID() && id.Attempt >= parent.ReplaysFrom
+	}
+	if replayed(d.Step(e.ID().StepID()).Parent) {
+		return true
+	}
+	for h := range d.HitsOf(e.ID()) {
+		if replayed(h.Parent) {
+			return true
+		}
+	}
+	return false
+}
+
+// replaced returns the number of an earlier step for the same call, which is about to be made
+// again, or 0 if the call is new.
+func (d *decision) replaced(parent *state.Execution, key string) (step int) {
+	if parent.Attempt > 1 && key != "" {
+		for e := range d.calledWith(parent, key) {
+			step = max(step, e.Step)
+		}
+	}
+	return step
+}
+
+// callBatches is where the numbers of the batches that recordCall writes begin. Agents count from 1.
+const callBatches = 1 << 40
+
+// recordCall adds a call with a memo option to the history, in the entry that makes the call. Its
+// memo key alone would not lead a replay to the same step.
+func (d *decision) recordCall(parent *state.Execution, r *SubmitStep, answer Answer) Answer {
+	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Answer == "" && d.allow(historyFormat) == nil {
+		d.Put(&state.Observations{Run: parent.Run, Step: parent.Step, Attempt: parent.Attempt, Number: callBatches + r.Number,
+			List: []state.Observation{{Kind: state.ObservedCall, Key: answer.ExecutionID, Call: r.Replay.Call, Request: r.Number}}})
+	}
+	return answer
+}
+
+// Observed is a batch of observations, as in state.Observations.
+type Observed struct {
+	Number int64               `codec:"n"`
+	List   []state.Observation `codec:"l,omitempty"`
+	More   bool                `codec:"m,omitempty"`
+	// Strict is the option of the workflow, nil if it is unchanged. Only the root step gives it.
+	Strict *bool `codec:"s,omitempty"`
+	// Warning is added to those of the execution.
+	Warning string `codec:"w,omitempty"`
+}
+
+// maxWarnings is how many warnings an execution keeps, and maxWarning how many bytes of each.
+const maxWarnings, maxWarning = 5, 2000
+
+// record adds a batch to the history of a step. A repeat writes the same row.
+func (d *decision) record(e *state.Execution, o *Observed) {
+	if o == nil {
+		return
+	}
+	if len(o.List) > 0 {
+		d.Put(&state.Observations{Run: e.Run, Step: e.Step, Attempt: e.Attempt, Number: o.Number, List: o.List, More: o.More})
+	}
+	if run := *d.Run(e.Run); o.Strict != nil && e.Step == 1 && run.Strict != *o.Strict {
+		run.Strict = *o.Strict
+		d.Put(&run)
+	}
+	if text := strings.ToValidUTF8(o.Warning[:min(len(o.Warning), maxWarning)], ""); text != "" && len(e.Warnings) < maxWarnings && !slices.Contains(e.Warnings, text) {
+		warned := *e
+		warned.Warnings = append(slices.Clip(e.Warnings), text)
+		d.Put(&warned)
+	}
+}
+
+// ReadCalls asks for a recorded call that an attempt has not made. It changes nothing.
+type ReadCalls struct {
+	Session, Execution string
+	// Step is the number of the recorded call.
+	Step int
+}
+
+// Calls answers ReadCalls.
+type Calls struct {
+	Before Call `codec:"b"`
+	// Instead is the first new call of a later attempt, of the same target if possible, or nil.
+	Instead *Call `codec:"i,omitempty"`
+}
+
+// Call is a target with its arguments.
+type Call struct {
+	Target    string        `codec:"t"`
+	Arguments []state.Value `codec:"a,omitempty"`
+}
+
+func (r *ReadCalls) session() *string { return &r.Session }
+
+func (r *ReadCalls) decide(d *decision) (Answer, error) {
+	e, err := d.live(r.Session, r.Execution)
+	if err != nil {
+		return Answer{}, err
+	}
+	old := d.Step(state.StepID{Run: e.Run, Number: r.Step})
+	if old == nil {
+		return Answer{}, refuse(CodeNotFound, "run %s has no step %d", e.Run, r.Step)
+	}
+	calls := &Calls{Before: Call{old.Target, old.Arguments}}
+	caller, _ := state.ParseExecutionID(old.Parent)
+	for attempt := caller.Attempt + 1; attempt <= e.Attempt; attempt++ {
+		for s := range d.Children(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: attempt}) {
+			if calls.Instead == nil || s.Target == old.Target {
+				calls.Instead = &Call{s.Target, s.Arguments}
+			}
+			if s.Target == old.Target {
+				return Answer{Calls: calls}, nil
+			}
+		}
+	}
+	return Answer{Calls: calls}, nil
+}
