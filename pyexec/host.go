@@ -61,6 +61,15 @@ type SubmitRequest struct {
 	Fields []string `json:"-"`
 	// Item is set for an item of a map that was in a batch before.
 	Item *ItemRequest `json:"item"`
+	Turn
+}
+
+// Turn places a call or prompt in the checkpointed loops of a durable step (sdk/coflux/_turns.py).
+type Turn struct {
+	// Site is where it is written.
+	Site string `json:"site"`
+	// Done reports that a checkpoint has already completed its turn.
+	Done bool `json:"done"`
 }
 
 // SubmitReply names the execution that was created or found.
@@ -102,6 +111,7 @@ type InputRequest struct {
 	Requires     map[string][]string `json:"requires"`
 	Unshared     bool                `json:"unshared"` // reuse_answer=False: each ask is a new question
 	Reused       string              `json:"reused"`   // as in scheduler.SubmitInput
+	Turn
 }
 
 // InputReply names the input that was made or found.

@@ -15,8 +15,9 @@ import (
 var kept = []string{
 	"inputs ReusedBy",
 	"steps Item",
+	"executions ReplaysFrom",
+	"executions Warnings",
 }
-var kept = []string{"executions ReplaysFrom", "executions Warnings"}
 
 // testdata/fields.baseline lists the fields of all rows as of the released schema. A later field
 // or table needs a row with a higher number in Introduced, unless it is listed in kept.

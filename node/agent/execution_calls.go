@@ -35,9 +35,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 			r.Arguments = append(r.Arguments, arg)
 		}
 		r.Item = e.itemCall(req.Item)
-		if !e.count(r, hints.Site) {
-			return
-		}
+		e.count(r, req.Turn)
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		e.calls++
@@ -74,19 +72,24 @@ func (e *execution) callAnswered() {
 }
 
 // count numbers the equal calls of an execution in a durable run, so that each of them finds its own earlier result.
-// It returns false if the execution has failed because the number is ambiguous.
-func (e *execution) count(r *scheduler.SubmitStep, site string) bool {
+func (e *execution) count(r *scheduler.SubmitStep, turn pyexec.Turn) {
+	if r.Type == scheduler.TypeItem && r.Item != nil && e.history != nil { // its place in its batch identifies it
+		r.Replay.Call = fmt.Sprintf("item %s %d", r.Item.Batch, r.Item.Index)
+		r.Replay.Answer = e.history.answers[r.Replay.Call]
+	}
 	if !e.assign.RunDurable || r.Type == scheduler.TypeItem {
-		return true
+		return
 	}
 	if e.equal == nil {
 		e.equal = map[string]int{}
 	}
 	key := scheduler.CallKey(r)
 	r.Equal = e.equal[key]
-	ok := e.identify(r, key, site)
+	if e.history != nil {
+		r.Replay.Call = e.identify(r.Number, "The call of "+r.Target, key[:20], &r.Equal, turn)
+		r.Replay.Answer = e.history.answers[r.Replay.Call]
+	}
 	e.equal[key] = r.Equal + 1
-	return ok
 }
 
 // ask sends a request in the name of the execution's session.

@@ -34,8 +34,6 @@ type divergence struct {
 
 // callHints are what Python says about a call of a durable run.
 type callHints struct {
-	// Site is where the call is written, if the function uses checkpoints.
-	Site string `json:"site"`
 	// Ahead are the targets of parallel maps. How far ahead these submit depends on timing.
 	Ahead []string `json:"ahead"`
 	// Blocks reports that the process can do nothing else until the call is answered.

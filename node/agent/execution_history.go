@@ -53,8 +53,8 @@ func newHistory(h *scheduler.History) *history {
 	return own
 }
 
-// askPrefix starts the Call of a prompt, which Python counts itself.
-const askPrefix = "ask "
+// mapPrefix starts the Call of a parallel map, which Python counts itself.
+const mapPrefix = "map "
 
 // historyForPython returns the part of the history that the process replays, nil outside of a durable run.
 func (e *execution) historyForPython() *pyexec.History {
@@ -67,7 +67,7 @@ func (e *execution) historyForPython() *pyexec.History {
 	}
 	given := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls)}
 	list := slices.DeleteFunc(slices.Clone(h.Observations), func(o state.Observation) bool {
-		return o.Kind == state.ObservedCall || o.Kind == state.ObservedDone && !strings.HasPrefix(o.Call, askPrefix)
+		return o.Kind == state.ObservedCall || o.Kind == state.ObservedDone && !strings.HasPrefix(o.Call, mapPrefix)
 	})
 	if len(list) > 0 {
 		given.Observations, _ = json.Marshal(list) // strings and numbers only
@@ -79,33 +79,40 @@ func (e *execution) historyForPython() *pyexec.History {
 	return given
 }
 
-// identify raises the number of a call past its equals in completed turns, and fills in what the
-// history says about it. It returns false if it has failed the execution. Only effects calls it.
-func (e *execution) identify(r *scheduler.SubmitStep, key, site string) bool {
+// identify raises the ordinal of a call or prompt past its equals in completed turns, and returns
+// its Call. If a checkpoint may or may not have completed that one, it warns, or fails a strict
+// execution. Only effects calls it.
+func (e *execution) identify(request int64, what, key string, ordinal *int, turn pyexec.Turn) (call string) {
 	h := e.history
-	if h == nil {
-		return true
-	}
-	for ; ; r.Equal++ {
-		call := key[:20] + "#" + strconv.Itoa(r.Equal)
-		repeatsAt, done := h.done[call]
-		if done && (repeatsAt == "" || repeatsAt != site) {
-			continue
-		}
-		h.callOf[r.Number] = call
-		r.Replay = scheduler.Replay{Call: call, Answer: h.answers[call]}
+	for ; ; *ordinal++ {
+		call = key + "#" + strconv.Itoa(*ordinal)
+		site, done := h.done[call]
 		if !done {
-			return true
+			break
 		}
-		text := fmt.Sprintf("%s() was called with equal arguments before a checkpoint was set, and the function has reached the same call again. "+
-			"That may be a replay or the next turn of a loop. If each turn needs its own call, write a 'while' loop around the call and the checkpoint, "+
-			"or pass the value of the checkpoint as an argument.", r.Target)
-		if h.strict {
-			e.failStrict(text)
-			return false
+		if site != "" && site == turn.Site {
+			e.warnAmbiguous(what)
+			break
 		}
-		e.warn(text + " The call was answered with the earlier result.")
-		return true
+	}
+	h.callOf[request] = call
+	if turn.Done {
+		e.a.mu.Lock()
+		defer e.a.mu.Unlock()
+		e.unsaved.observed = append(e.unsaved.observed, state.Observation{Kind: state.ObservedDone, Call: call})
+		e.saveLocked()
+	}
+	return call
+}
+
+func (e *execution) warnAmbiguous(what string) {
+	text := what + " came before a checkpoint in an earlier attempt, and the function has reached it again with equal arguments. " +
+		"That may be a replay or the next turn of a loop. If each turn needs its own call, write a 'while' loop on the checkpoint around it, " +
+		"or pass the value of the checkpoint as an argument."
+	if e.history.strict {
+		e.failStrict(text)
+	} else {
+		e.warn(text + " It was answered with the earlier result.")
 	}
 }
 
@@ -129,7 +136,9 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 	for _, o := range given {
 		calls := []string{o.Call}
 		if o.Kind == state.ObservedDone && o.Call == "" {
-			calls[0], o.Value = h.callOf[o.Value], 0
+			if calls[0], o.Value = h.callOf[o.Value], 0; calls[0] == "" {
+				continue // a prompt that shares its answer, or a call that was refused
+			}
 		} else if about := h.callsOf[o.Key]; len(about) > 0 && (o.Kind == state.ObservedFailure || o.Kind == state.ObservedLoser) {
 			calls = about
 		}

@@ -32,7 +32,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 		r := &scheduler.SubmitInput{Execution: e.id, Number: req.Number, Key: req.Key, FormerKey: req.FormerKey, Template: req.Template, Schema: req.Schema,
 			Initial: req.Initial, Title: req.Title, Actions: req.Actions, Requires: req.Requires, Reused: req.Reused}
 		if req.Unshared {
-			r.Ordinal = e.countAsk(req.Key)
+			r.Ordinal = e.countAsk(&req)
 		}
 		for _, name := range slices.Sorted(maps.Keys(req.Placeholders)) {
 			v := req.Placeholders[name]
@@ -54,12 +54,16 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 }
 
 // countAsk returns the ordinal, from 1, of a question among those of the execution with its key.
-func (e *execution) countAsk(key string) int {
+func (e *execution) countAsk(req *pyexec.InputRequest) int {
 	if e.asks == nil {
 		e.asks = map[string]int{}
 	}
-	e.asks[key]++
-	return e.asks[key]
+	ordinal := e.asks[req.Key] + 1
+	if e.history != nil {
+		e.identify(req.Number, "A prompt", "ask "+req.Key, &ordinal, req.Turn)
+	}
+	e.asks[req.Key] = ordinal
+	return ordinal
 }
 
 // inputError refuses a question in the words of Coflux 0.11.

@@ -52,6 +52,9 @@ if TYPE_CHECKING:
     from coflux._streams import Stream as Stream
     from coflux._streams import StreamIterator as StreamIterator
     from coflux._streams import stream as stream
+    from coflux._time import asleep as asleep
+    from coflux._time import now as now
+    from coflux._time import sleep as sleep
     from coflux._triggers import finished as finished
     from coflux._triggers import new_files as new_files
     from coflux._triggers import trigger as trigger
@@ -78,6 +81,9 @@ else:
         "Stream": "_streams",
         "StreamIterator": "_streams",
         "stream": "_streams",
+        "asleep": "_time",
+        "now": "_time",
+        "sleep": "_time",
         "finished": "_triggers",
         "new_files": "_triggers",
         "trigger": "_triggers",
@@ -132,6 +138,9 @@ __all__ = [
     "group",
     "suspense",
     "suspend",
+    "sleep",
+    "asleep",
+    "now",
     "select",
     "cancel",
     "log_debug",

@@ -93,6 +93,11 @@ class Channel:
             self._write_line({"id": number, "method": method, "params": params})
         return number
 
+    @property
+    def next_request(self) -> int:
+        """The id that the next request gets."""
+        return self._last + 1
+
     def is_quiet(self) -> bool:
         """Whether the engine has nothing more to say: all requests were answered, and there were no streams."""
         return self._answered == self._last and self.heard is None

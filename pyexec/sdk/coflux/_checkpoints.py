@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from _thread import get_ident
 
-from coflux import _context
+from coflux import _context, _history
 from coflux._generic import Generic, T
 
 TYPE_CHECKING = False
@@ -12,6 +12,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, NoReturn
+
+    from coflux._turns import Event
 
 
 class _Known:
@@ -41,6 +43,7 @@ class Checkpoint(Generic[T]):
             raise ValueError(f"{name!r} cannot be the name of a checkpoint: it needs at least one character and must not begin with '_'")
         self._name = name
         self._default = default
+        _history.uses_checkpoints = True
 
     @property
     def name(self) -> str:
@@ -54,7 +57,7 @@ class Checkpoint(Generic[T]):
 
     def get(self) -> T:
         """The value, or the default if nothing is set."""
-        return _read(_values(), self._name, self._default)  # type: ignore[no-any-return]
+        return _read(self._known(), self._name, self._default)  # type: ignore[no-any-return]
 
     def set(self, value: T) -> None:
         """Keeps a value. Changes that are made to the object afterwards are not kept.
@@ -63,7 +66,8 @@ class Checkpoint(Generic[T]):
         """
         values = _values()
         if _context.active():
-            _change(values, self._name, _context.current().serialize(value, f"the checkpoint {self._name!r} was given"))
+            sent = _context.current().serialize(value, f"the checkpoint {self._name!r} was given")
+            _change(values, self._name, sent, lambda: _is_same(_read(values, self._name, self._default), value))
         values[self._name] = _Known(value)
 
     def update(self, change: Callable[[T], T]) -> T:
@@ -80,12 +84,19 @@ class Checkpoint(Generic[T]):
         values = _values()
         if self._name in values:
             if _context.active():
-                _change(values, self._name, None)
+                _change(values, self._name, None, lambda: False)
             del values[self._name]
 
     def is_set(self) -> bool:
         """Whether there is a value."""
-        return self._name in _values()
+        return self._name in self._known()
+
+    def _known(self) -> dict[str, Any]:
+        """Returns _values() for a read, which may decide what a resumed function skips."""
+        values, history = _values(), _context.current().history
+        if history is not None:
+            history.get_turns().read(self._name)
+        return values
 
     def __repr__(self) -> str:
         return f"Checkpoint({self._name!r})"
@@ -133,17 +144,22 @@ class Cursor:
         self._thread = get_ident()
         self._changes: dict[str, dict[str, object] | None] = {}  # since the item began; None for a reset
         self._before: dict[str, Any] = {}  # what was known then
+        self._events: list[Event] = []  # the calls and observations of the item
         self.done: int = _read(_values(), name, 0)
+        _history.uses_checkpoints = True
 
     def begin(self) -> None:
         """An item is worked on."""
         _working.setdefault(self._thread, []).append(self)
+        if self._context.history is not None:
+            self._events = self._context.history.get_turns().collect(self)
 
     def finish(self) -> None:
         """The loop asks for the next item."""
         if self._end():
             self.done += 1
-            self.send({self._name: self._context.serialize(self.done)})
+            history = self._context.history
+            self.send({self._name: self._context.serialize(self.done)}, history and history.get_turns().finish(self._events))
             self._context.checkpoints[self._name] = _Known(self.done)
 
     def drop(self) -> None:
@@ -159,6 +175,8 @@ class Cursor:
         if self not in working:
             return False
         working.remove(self)
+        if self._context.history is not None:
+            self._context.history.get_turns().stop_collecting(self)
         return True
 
     def belongs(self) -> bool:
@@ -169,31 +187,45 @@ class Cursor:
         self._before.setdefault(name, values.get(name))
         self._changes[name] = sent
 
-    def send(self, more: dict[str, dict[str, object] | None]) -> None:
-        _send({**self._changes, **more})
+    def send(self, more: dict[str, dict[str, object] | None], done: list[dict[str, Any]] | None = None) -> None:
+        _send({**self._changes, **more}, done)
         self._changes, self._before = {}, {}
 
 
 _working: dict[int, list[Cursor]] = {}  # by thread, the innermost loop last
 
 
-def _change(values: dict[str, Any], name: str, sent: dict[str, object] | None) -> None:
+def _change(values: dict[str, Any], name: str, sent: dict[str, object] | None, unchanged: Callable[[], bool]) -> None:
     """Sends a change, or has the loop send it in which it is made."""
-    working = _working.get(get_ident())
+    working, history = _working.get(get_ident()), _context.current().history
     if working and working[-1].belongs():
         working[-1].hold(values, name, sent)
+    elif history is not None:
+        history.wrote_checkpoint = True
+        _send({name: sent}, history.get_turns().write(name, unchanged))
     else:
         _send({name: sent})
 
 
-def _send(changes: dict[str, dict[str, object] | None]) -> None:
+def _is_same(old: object, new: object) -> bool:
+    try:
+        return bool(old == new)
+    except Exception:  # such as arrays
+        return False
+
+
+def _send(changes: dict[str, dict[str, object] | None], done: list[dict[str, Any]] | None = None) -> None:
+    """Sends changes. done are the records for the history that have to be committed with them."""
     params: dict[str, object] = {}
     if given := {name: sent for name, sent in changes.items() if sent is not None}:
         params["set"] = given
     if reset := [name for name, sent in changes.items() if sent is None]:
         params["reset"] = reset
-    if params:
-        _context.current().notify("checkpoint_update", params)
+    context = _context.current()
+    if params and context.history is not None:
+        context.history.flush(params, done)
+    elif params:
+        context.notify("checkpoint_update", params)
 
 
 def _read(values: dict[str, Any], name: str, default: Any) -> Any:

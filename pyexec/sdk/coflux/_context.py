@@ -18,6 +18,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, NoReturn, TypeAlias
 
+    from coflux._event_order import Wait
+    from coflux._history import History
+
     Key: TypeAlias = tuple[str, str]  # kind of handle, id
 
 group_id: contextvars.ContextVar[int | None] = contextvars.ContextVar("coflux_group", default=None)
@@ -84,6 +87,9 @@ class Context:
         self.explain: Callable[[BaseException | None], None] = lambda exc: None  # logs what helps with an error, or with files that were not found
         self.metrics: Any = None  # what _metrics remembers of this execution
         self.answers: dict[str, count[int]] = {}  # by input: counts the asks that consumed its answer
+        self.history: History | None = None  # of a step of a durable run
+        self.no_history = ""  # why such a step has none
+        self.is_workflow = False
         self._groups = count()
         self._submissions: dict[int, Submission] = {}  # sent and not yet answered, in order
         self._outcomes: dict[Key, dict[str, Any]] = {}
@@ -127,13 +133,17 @@ class Context:
         found = self.finish(self._start_select(keys, timeout_ms, suspend, cancel_remaining))
         return None if found is None else self._learn(keys, found)
 
-    async def outcome(self, key: Key, timeout_ms: int | None) -> dict[str, Any] | None:
-        """How the handle ended, as select gives it, while the event loop goes on."""
-        known = self.known(key)
-        if known is not None:
-            return known
-        number = self._start_select([key], timeout_ms, True, False)
-        await self.arrival(number)
+    async def outcome(self, key: Key, timeout_ms: int | None, wait: Wait | None = None) -> dict[str, Any] | None:
+        """How the handle ended, as select gives it, while the event loop goes on. wait orders it among other events."""
+        if wait is not None:
+            wait.is_for(key[1])
+        number = None if self.known(key) else self._start_select([key], timeout_ms, True, False)
+        if number is not None:
+            await self.arrival(number)
+        if wait is not None:
+            await wait.turn()
+        if number is None:
+            return self.known(key)
         found = self.finish(number)
         return None if found is None else self._learn([key], found)[1]
 
@@ -182,8 +192,11 @@ class Context:
 
             raise _batch.Alone
 
-    def suspend(self, execute_after: int | None, delay: int | None, stream_wait: dict[str, object] | None = None) -> NoReturn:
-        """execute_after: epoch milliseconds; delay: what that was made of, if it was, which no clock can bend; stream_wait: an item of a stream."""
+    def suspend(self, execute_after: int | None, delay: int | None, stream_wait: dict[str, object] | None = None, replays: bool = False) -> NoReturn:
+        """execute_after: epoch milliseconds; delay: what that was made of, if it was, which no clock can bend; stream_wait: an item of a stream.
+
+        replays: the next attempt replays what this one has observed.
+        """
         self.lonely()
         for stream in (sys.stdout, sys.stderr):
             stream.flush()
@@ -192,6 +205,8 @@ class Context:
             params["delay"] = delay
         if stream_wait is not None:
             params["stream_wait"] = stream_wait
+        if replays:
+            params["replays"] = True
         self.ask("suspend", params)
         self.channel.drain()
         os._exit(0)
@@ -243,6 +258,8 @@ class Context:
         self.notify(method, {**params, "linger_ms": int(linger * 1000)})
 
     def notify(self, method: str, params: dict[str, object]) -> None:
+        if self.history is not None and method == "stream_append":
+            self.history.flush()
         self.channel.notify(method, {"execution_id": self.execution_id, **params})
 
     def ask(self, method: str, params: dict[str, object]) -> Any:
@@ -250,7 +267,7 @@ class Context:
 
     def start(self, method: str, params: dict[str, object]) -> int:
         """Sends a request; finish gives its reply, or raises the refusal."""
-        return self.channel.request(method, {"execution_id": self.execution_id, **params})
+        return (self.history or self.channel).request(method, {"execution_id": self.execution_id, **params})
 
     def finish(self, number: int) -> Any:
         try:

@@ -64,7 +64,7 @@ class suspense:
 
 
 def suspend(delay: Duration | datetime | None = None) -> NoReturn:
-    """Gives the process up now, and has the function called again from its beginning, in a new attempt.
+    """Gives the process up now, and has the function called again from its beginning, in a new attempt. To continue on the next line, use sleep().
 
     delay: the time until then, or the datetime of the new start. One without a time zone is local time.
     """
@@ -80,6 +80,8 @@ def suspend(delay: Duration | datetime | None = None) -> NoReturn:
             import time
 
             execute_after = int(time.time() * 1000) + after
+    if context.history is not None and not context.writing:
+        context.history.suspending(sys._getframe(1))
     context.suspend(execute_after, after or None)
 
 
@@ -95,15 +97,18 @@ def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, 
     if not handles:
         raise ValueError("select requires at least one handle")
     keys = _handles.keys(handles)
-    if _context.active():
-        found = _context.current().select(keys, _context.patience.get(), True, cancel_remaining)
-        if found is None:
-            raise TimeoutError("the wait ended without an outcome")
-        winner = found[0]
-    else:
+    winner: int | None
+    if not _context.active():
         from coflux import _local
 
         winner = _local.select(handles, cancel_remaining)
+    elif (history := _context.current().history) is not None:
+        winner = history.select(keys, _context.patience.get(), cancel_remaining)
+    else:
+        found = _context.current().select(keys, _context.patience.get(), True, cancel_remaining)
+        winner = None if found is None else found[0]
+    if winner is None:
+        raise TimeoutError("the wait ended without an outcome")
     return handles[winner], handles[:winner] + handles[winner + 1 :]
 
 
@@ -115,7 +120,7 @@ def cancel(handles: Sequence[Handle[Any]]) -> None:
     handles = _handles.several(handles)
     keys = _handles.keys(handles)
     if _context.active():
-        _context.current().cancel(keys)
+        _handles.cancel(keys)
     else:
         for handle in handles:
             handle.cancel()

@@ -162,6 +162,7 @@ def workflow(
     limits: Limits | None = None,
     linger: Duration | None = None,
     durable: bool = False,
+    strict: bool = False,
     lease: Duration = 0,
     priority: int | None = None,
     secrets: Names = (),
@@ -203,6 +204,8 @@ def workflow(
     durable: when the node or process of the workflow is lost, call it again on another node. Each of its calls then finds the result of the
         same call before the loss, so completed steps are not run again. Three losses in a row without another completed step end the run.
         The same holds for what it calls, except for tasks with restart=False.
+    strict: fail a durable run that is not deterministic, before it starts a new call in place of an earlier one. Without it, the run
+        continues and gets a warning. Failures that the workflow has handled also stay failures when it is retried or rerun.
     lease: the time for which it may go on while its node is out of contact, as for a task.
     priority: from 0 to 9, 5 if not given. Runs with a higher priority start first, and so does all that they call. A submission or
         a schedule can give another one. A workflow that is called from a run has the priority of that run.
@@ -228,13 +231,15 @@ def workflow(
     """
     if memo is not None and not isinstance(memo, bool):
         raise TypeError(f"memo of a workflow is True or False, not {memo!r}")
+    if strict and not durable:
+        raise TypeError("strict=True checks the replay of a durable workflow: add durable=True")
     options = dict(
         wait=wait, cache=cache, retries=retries, recurrent=recurrent, defer=defer, delay=delay, memo=memo,
         requires=requires, timeout=timeout, durable=durable, lease=lease, priority=priority, streams=streams,
     )  # fmt: skip
     plan = _schedules.parse(schedule, every, timezone, overlap, catch_up, jitter, calendar=calendar, free_day=free_day)
     watched = (late_after, deadline, on_failure)
-    decorator = _decorator("workflow", name, None, options, limits, linger, secrets, plan, (concurrency, rate), watched, needs, reuse_process, share)
+    decorator = _decorator("workflow", name, None, options, limits, linger, secrets, plan, (concurrency, rate), watched, needs, reuse_process, share, strict)
     if on is None:
         return decorator
     from coflux import _triggers
@@ -302,6 +307,7 @@ def _decorator(
     needs: Needs | None = None,
     reuse: bool | int = False,
     share: Names = (),
+    strict: bool = False,
 ) -> Decorator:
     groups = _sharing.groups(share)
     calls = calls_of(reuse)
@@ -314,7 +320,7 @@ def _decorator(
     def decorate(fn: Any) -> Any:
         target: Target[..., Any] = Target(fn, kind, name, module, options)
         target.limits, target.linger, target.secrets = bounds, seconds, variables
-        target.needs, target.reuse, target.share = resources, calls, groups
+        target.needs, target.reuse, target.share, target.strict = resources, calls, groups, bool(strict)
         target.schedule, target.watch = schedule, _schedules.watch(*watched, target.module)
         target.shared = [] if target.refusal else _limits.shared(*shared, target.parameters, target.name)
         return target

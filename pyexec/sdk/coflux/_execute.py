@@ -6,7 +6,7 @@ import os
 import sys
 import time
 
-from coflux import _context, _errors, _handles, _json, _leaving, _limits, _lookups, _output, _preload, _script, _snapshot, _target
+from coflux import _context, _errors, _handles, _json, _leaving, _limits, _lookups, _output, _preload, _replay, _script, _snapshot, _target
 from coflux._channel import Channel
 from coflux._codec import deserialize, is_exact
 from coflux._parameters import unwrapped
@@ -115,6 +115,9 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
 
             arguments = _conversion.convert(target.name, target.fn, arguments, only_files=True)
         _context.enter(context)
+        context.is_workflow = target.kind == "workflow"
+        if "history" in params:
+            _replay.begin(context, target, params["history"])
         try:
             run: Any = _target.run
             call: tuple[Any, ...]

@@ -46,10 +46,17 @@ class Handle(Generic[T_co]):
         return self._awaited().__await__()
 
     async def _awaited(self) -> T_co:
-        found = await _context.current().outcome(self._key, _context.patience.get())
+        from coflux import _event_order
+
+        with _event_order.waiting() as wait:
+            await self._submitted()
+            found = await _context.current().outcome(self._key, _context.patience.get(), wait)
         if found is None:
             raise TimeoutError("the wait ended without an outcome")
         return self._value(found)
+
+    async def _submitted(self) -> None:
+        """Returns once the id is known."""
 
     if TYPE_CHECKING:
 
@@ -67,16 +74,21 @@ class Handle(Generic[T_co]):
         default: what to return if there is no value yet.
         """
         context = _context.current()
+        if context.history is not None:
+            outcome = context.history.poll(self._key, milliseconds("timeout", timeout))
+            return default if outcome is None else self._value(outcome)
         found = context.select([self._key], milliseconds("timeout", timeout), False)
         return default if found is None else self._value(found[1])
 
     def cancel(self) -> None:
         """Cancels it, with all that it has called. Nothing happens if it has ended."""
-        _context.current().cancel([self._key])
+        cancel([self._key])
 
     def _value(self, outcome: dict[str, Any]) -> T_co:
         if outcome["status"] == "ok":
             return outcome["made"] if "made" in outcome else self._decode(outcome.get("value"))
+        if (history := _context.current().history) is not None:
+            history.failed(self.id)
         raise _exception(outcome)
 
     def _decode(self, value: dict[str, Any] | None) -> T_co:
@@ -153,10 +165,9 @@ class Execution(Handle[T_co]):
         """The name of the task or workflow."""
         return self._target
 
-    async def _awaited(self) -> T_co:
+    async def _submitted(self) -> None:
         if self._submission is not None:
             await self._submission.answered()
-        return await super()._awaited()
 
     def _decode(self, value: dict[str, Any] | None) -> T_co:
         return _codec.deserialize(value)  # type: ignore[no-any-return]
@@ -208,6 +219,14 @@ class Input(Handle[T_co]):
 
     def __repr__(self) -> str:
         return f"<Input {self._id}>"
+
+
+def cancel(names: list[tuple[str, str]]) -> None:
+    """Cancels handles because the user's code has decided so."""
+    context = _context.current()
+    if context.history is not None:
+        context.history.cancelled(names)
+    context.cancel(names)
 
 
 def several(handles: Sequence[H]) -> list[H]:

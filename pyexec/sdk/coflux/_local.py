@@ -100,6 +100,8 @@ class Suspended(BaseException):
 class Local:
     """Answers what an execution asks of the engine."""
 
+    history = None
+
     def __init__(self) -> None:
         self._replies: dict[int, Any] = {}
         self._assets: dict[str, dict[str, Any]] = {}
@@ -143,7 +145,7 @@ class Local:
                 return index, {"status": "ok", "value": self._answers[name]}
         raise _elsewhere(keys[0][1])
 
-    async def outcome(self, key: tuple[str, str], timeout_ms: int | None) -> dict[str, Any]:
+    async def outcome(self, key: tuple[str, str], timeout_ms: int | None, wait: None = None) -> dict[str, Any]:
         return self.select([key])[1]
 
     def cancel(self, keys: Sequence[tuple[str, str]]) -> None:

@@ -81,7 +81,7 @@ class Stream(Generic[T_co]):
         return StreamIterator(self)
 
     def __aiter__(self) -> AsyncIterator[T_co]:
-        return _later(iter(self))
+        return _later(iter(self), self._id)
 
     def _wire(self) -> dict[str, object]:
         if self._made is not None:
@@ -338,6 +338,8 @@ class StreamIterator(Generic[T_co]):
             return _codec.deserialize(value)  # type: ignore[no-any-return]
         self.close()
         assert inbox.end is not None
+        if self._context.history is not None and (inbox.end.get("reason") or "complete") != "complete":
+            self._context.history.failed(self._source.id)
         raise _ending(inbox.end)
 
     def _wait(self) -> None:
@@ -381,7 +383,7 @@ def _ending(end: dict[str, Any]) -> BaseException:
     return _errors.closed(reason, error)
 
 
-async def _later(items: Iterator[T_co]) -> AsyncIterator[T_co]:
+async def _later(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
     """The items for an event loop, which goes on while a thread waits for them.
 
     Each reader has a thread of its own. Those that the loop shares are few, and all of them might wait for what a reader without one has to take.
@@ -389,11 +391,19 @@ async def _later(items: Iterator[T_co]) -> AsyncIterator[T_co]:
     import asyncio
     from concurrent.futures import ThreadPoolExecutor
 
+    from coflux import _event_order
+
     over: Any = object()
     thread = ThreadPoolExecutor(1, "stream")
     try:
         while True:
-            item = await asyncio.get_running_loop().run_in_executor(thread, next, items, over)
+            with _event_order.waiting() as wait:
+                taken = asyncio.get_running_loop().run_in_executor(thread, next, items, over)
+                if wait is not None:
+                    wait.is_for(name)
+                    await asyncio.wait([taken])
+                    await wait.turn()
+                item = await taken
             if item is over:
                 return
             yield item

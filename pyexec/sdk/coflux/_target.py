@@ -50,6 +50,7 @@ class Target(Generic[P, T, C]):
     on: Source | None  # what else starts it
     watch: dict[str, object] | None  # what alerts look at
     share: list[str]  # the groups that may start it at the desk
+    strict: bool  # a durable run of it fails instead of diverging
     reuse: int  # how many of its calls may follow each other in one process; 0: each has its own
     linger: float | None  # for how many seconds its threads may go on after the result; None: as the node says
     original: Target[P, T] | None  # of one that with_... has made
@@ -81,6 +82,7 @@ class Target(Generic[P, T, C]):
         self.share = []
         self.linger = None
         self.reuse = 0
+        self.strict = False
         self.options = Options(tuple(self.parameters.kinds)).replaced(**({} if self.refusal else options))
         if "recurrent" in self.options.flags and _yields(fn):
             raise TypeError(f"{self.name}: a {kind} with yield cannot be recurrent, as its result is a stream and never None. Call suspend() at its end")
@@ -113,13 +115,16 @@ class Target(Generic[P, T, C]):
 
             call: Any = self
             return _local.LocalExecution(self.module, self.name, lambda: call(*args, **kwargs))
+        return self._submit(args, kwargs)
+
+    def _submit(self, args: Any, kwargs: Any, **more: object) -> Execution[T]:
         context = _context.current()
         problem = self.problem()
         if problem:
             raise TypeError(problem)
         given = f"{self.name}() was given"
         packed = self.parameters.pack(self.name, args, kwargs)
-        return self._send(context, [context.serialize(value, given, keyed=True) for value in packed])
+        return self._send(context, [context.serialize(value, given, keyed=True) for value in packed], **more)
 
     def _submit_batch(self, calls: list[tuple[Any, ...]], settings: dict[str, object]) -> Execution[Any]:
         """Starts a step that makes several calls, one after the other: see _batch. For map() alone."""
@@ -148,6 +153,8 @@ class Target(Generic[P, T, C]):
             if awaited:
                 self.parameters.pack(self.name, args, kwargs)  # a wrong call raises here, as Python's own
                 value = self._awaited(args, kwargs)
+            elif (history := _context.current().history) is not None and history.would_block():
+                value = self._submit(args, kwargs, blocks=True).result()
             else:
                 value = self.submit(*args, **kwargs).result()
         elif awaited and (found := self._recorded(args, kwargs, True)):

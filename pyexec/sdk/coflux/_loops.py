@@ -1,0 +1,155 @@
+"""Reads the source of a function to find the blocks that a checkpoint lets it skip.
+
+Nothing at run time tells `for i in range(done.get(), n)`, which resumes at a later turn, from a
+loop that only reports its progress, which starts again. The difference is whether the value of the
+checkpoint reaches a condition.
+"""
+
+from __future__ import annotations
+
+import ast
+import functools
+import linecache
+import sys
+from collections.abc import Iterator
+from types import CodeType
+from typing import NamedTuple
+
+from coflux import _snapshot
+
+_FOR = (ast.For, ast.AsyncFor)
+_LOOPS = (ast.While, *_FOR)
+_FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
+
+
+class Block(NamedTuple):
+    """Lines that a write completes. If that is not certain, a resumed function may repeat them."""
+
+    first: int
+    last: int
+    certain: bool
+
+
+@functools.cache
+def blocks(code: CodeType, line: int, reads: frozenset[int], inherited: bool) -> tuple[list[Block], bool]:
+    """Returns what a write at a line completes, and whether that line passes the value on.
+
+    reads: the lines at which the checkpoint was read.
+    inherited: whether the arguments of the function depend on it.
+    """
+    tree = _parse(code.co_filename)
+    if tree is None:
+        return [Block(0, sys.maxsize, False)], inherited
+    path = [node for node in ast.walk(tree) if isinstance(node, ast.stmt) and node.lineno <= line <= _last(node)]  # outermost first
+    start = max((index for index, node in enumerate(path) if isinstance(node, _FUNCTIONS)), default=None)
+    if start is None or code.co_name.startswith("<"):  # a lambda or a comprehension
+        return [], inherited
+    function = path[start]
+    assert isinstance(function, _FUNCTIONS)
+    flow = _Flow(function, reads, inherited)
+    found = [flow.block(node, path[start:index], path[-1]) for index, node in enumerate(path) if index >= start]
+    return sorted(filter(None, found), key=lambda block: not block.certain), flow.depends(path[-1])
+
+
+class _Flow:
+    """Which variables of a function depend on a checkpoint."""
+
+    def __init__(self, function: ast.FunctionDef | ast.AsyncFunctionDef, reads: frozenset[int], inherited: bool) -> None:
+        self._reads = reads
+        self._names = {node.arg for node in ast.walk(function.args) if isinstance(node, ast.arg)} if inherited else set()
+        assignments = list(_assignments(function))
+        while more := {name for name, value in assignments if name not in self._names and self.depends(value)}:
+            self._names |= more
+
+    def depends(self, node: ast.stmt | ast.expr) -> bool:
+        return any(node.lineno <= line <= _last(node) for line in self._reads) or not self._names.isdisjoint(_mentions(node))
+
+    def block(self, node: ast.stmt, outer: list[ast.stmt], write: ast.stmt) -> Block | None:
+        """Returns the part of a statement around the write that a resumed function skips."""
+        if isinstance(node, _FOR):
+            if self.depends(node.iter):
+                return Block(node.lineno, _last(node), True)
+            if guards := self._guards(node, ast.Continue):
+                return Block(guards[0].lineno, _last(node), True)
+            if guards := self._guards(node, (ast.Break, ast.Return)):
+                return Block(guards[0].lineno, _last(node), False)
+        elif isinstance(node, ast.While):
+            tests = [node.test, *(guard.test for guard in self._guards(node, (ast.Break, ast.Return, ast.Continue)))]
+            uses = isinstance(node.test, ast.Constant) and any(self.depends(each) for each in node.body if not each.lineno <= write.lineno <= _last(each))
+            if uses or any(map(self.depends, tests)):
+                # A counter that the checkpoint does not restore starts again.
+                counters = {_path(each.target) for each in ast.walk(node) if isinstance(each, ast.AugAssign)} - self._names
+                return Block(node.lineno, _last(node), counters.isdisjoint(_mentions(node.test)))
+        elif isinstance(node, ast.If) and self.depends(node.test):
+            repeats = any(isinstance(each, _LOOPS) for each in outer) or _suspends(node.body + node.orelse)
+            return Block(node.lineno, _last(node), repeats)
+        elif isinstance(node, _FUNCTIONS) and _suspends(node.body) and self._reads:
+            return Block(min(self._reads), _last(node), False)
+        return None
+
+    def _guards(self, loop: ast.stmt, exits: type[ast.stmt] | tuple[type[ast.stmt], ...]) -> list[ast.If]:
+        """Returns the conditions in a loop that depend on the checkpoint and leave the turn."""
+        return [
+            node for node in _own_statements(loop)
+            if isinstance(node, ast.If) and self.depends(node.test) and any(isinstance(each, exits) for each in node.body + node.orelse)
+        ]  # fmt: skip
+
+
+def _own_statements(parent: ast.AST) -> Iterator[ast.AST]:
+    """Walks a loop in source order, without the loops and functions inside it."""
+    for node in ast.iter_child_nodes(parent):
+        if not isinstance(node, (*_LOOPS, *_FUNCTIONS, ast.expr)):
+            yield node
+            yield from _own_statements(node)
+
+
+def _assignments(function: ast.AST) -> Iterator[tuple[str, ast.expr]]:
+    """Walks the variables of a function with the expressions that they get their values from."""
+    for node in ast.walk(function):
+        targets: list[ast.expr]
+        if isinstance(node, ast.Assign):
+            targets, value = node.targets, node.value
+        elif isinstance(node, (ast.AugAssign, ast.AnnAssign, ast.NamedExpr)) and node.value is not None:
+            targets, value = [node.target], node.value
+        elif isinstance(node, _FOR):
+            targets, value = [node.target], node.iter
+        elif isinstance(node, ast.Expr) and isinstance(node.value, ast.Call) and isinstance(node.value.func, ast.Attribute):
+            targets, value = [node.value.func.value], node.value  # a method may change its object
+        else:
+            continue
+        for target in targets:
+            for each in target.elts if isinstance(target, (ast.Tuple, ast.List)) else [target]:
+                if name := _path(each):
+                    yield name, value
+
+
+def _mentions(node: ast.AST) -> set[str]:
+    return {_path(each) for each in ast.walk(node) if isinstance(each, (ast.Name, ast.Attribute))}
+
+
+def _path(node: ast.AST) -> str:
+    """Returns "a.b" for a.b and a.b[0], and "" for what is not a variable."""
+    if isinstance(node, ast.Name):
+        return node.id
+    if isinstance(node, (ast.Subscript, ast.Starred)):
+        return _path(node.value)
+    return f"{base}.{node.attr}" if isinstance(node, ast.Attribute) and (base := _path(node.value)) else ""
+
+
+def _suspends(body: list[ast.stmt]) -> bool:
+    """Reports whether a block calls suspend() unconditionally, which makes it a loop."""
+    calls = [each.value for each in body if isinstance(each, (ast.Expr, ast.Return)) and isinstance(each.value, ast.Call)]
+    return any(_path(call.func).rpartition(".")[2] == "suspend" for call in calls)
+
+
+def _last(node: ast.stmt | ast.expr) -> int:
+    return node.end_lineno or node.lineno
+
+
+@functools.cache
+def _parse(filename: str) -> ast.Module | None:
+    _snapshot.prime_lines({filename})
+    try:
+        return ast.parse("".join(lines)) if (lines := linecache.getlines(filename)) else None
+    except (SyntaxError, ValueError):
+        return None

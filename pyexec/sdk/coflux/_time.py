@@ -1,0 +1,116 @@
+"""now, sleep and asleep: a clock and timers that survive an interruption of a durable run."""
+
+from __future__ import annotations
+
+import sys
+import time
+from datetime import datetime, timedelta, timezone
+
+from coflux import _context
+from coflux._options import milliseconds
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from coflux._history import History
+    from coflux._options import Duration
+
+# Seconds from which a sleep of a durable workflow gives up its process.
+LONG = 10.0
+
+
+def now() -> datetime:
+    """Returns the current time in UTC. When a durable run resumes, each call returns the same time again."""
+    history = _history("now()")
+    microseconds = time.time_ns() // 1000 if history is None else history.now()
+    return datetime(1970, 1, 1, tzinfo=timezone.utc) + timedelta(microseconds=microseconds)
+
+
+def sleep(duration: Duration | datetime) -> None:
+    """Waits without holding a slot, and continues on the next line.
+
+    When a durable run resumes, only the remaining time is waited for. For a wait of 10 seconds or more, a durable workflow gives up its
+    process, and is replayed when the time has passed.
+
+    duration: how long to wait, such as 30 or "3d", or the datetime until which to wait. One without a time zone is local time.
+    """
+    sleep_until(_end(duration, True)[0])
+
+
+def sleep_until(end: float) -> None:
+    """Waits until a time in seconds since 1970."""
+    asyncio = sys.modules.get("asyncio")
+    if _context.active() and (asyncio is None or asyncio._get_running_loop() is None):
+        _give_up(end, _context.patience.get())
+    while (left := end - time.time()) > 0:
+        if _context.active():
+            context = _context.current()
+            context.finish(_start(context, left))
+        else:
+            time.sleep(left)
+
+
+async def asleep(duration: Duration | datetime) -> None:
+    """The same as sleep(), while the event loop continues. The process is only given up if all coroutines sleep.
+
+    duration: as for sleep().
+    """
+    import asyncio
+
+    from coflux import _event_order
+
+    end, name = _end(duration, False)
+    if not _context.active():
+        return await asyncio.sleep(max(end - time.time(), 0))
+    context, patience = _context.current(), _context.patience.get()
+    with _event_order.waiting() as wait:
+        if wait is not None:
+            wait.wake_at, wait.give_up = end, lambda: _give_up(end, patience)
+            wait.is_for(name)
+        while (left := end - time.time()) > 0:
+            number = _start(context, left)
+            await context.arrival(number)
+            context.finish(number)
+        if wait is not None:
+            await wait.turn()
+
+
+def _end(duration: Duration | datetime, blocking: bool) -> tuple[float, str]:
+    """Returns when a sleep ends, in seconds since 1970, and a name that it keeps on replay."""
+    if isinstance(duration, datetime):
+        return duration.timestamp(), "sleep until"
+    if isinstance(duration, timedelta):
+        duration = duration.total_seconds()
+    if duration is None:
+        raise TypeError("sleep() needs a duration, such as 30 or '3d', or a datetime")
+    length = milliseconds("duration", max(duration, 0) if isinstance(duration, (int, float)) else duration)
+    history = _history("sleep()")
+    if history is None:
+        return time.time() + length / 1000, ""
+    start = history.sleep(length, blocking)
+    return start["value"] / 1e6 + length / 1000, f"sleep {start['id']}"
+
+
+def _start(context: _context.Context, seconds: float) -> int:
+    # A drain may move a workflow, but not a task, whose own work would be repeated.
+    return context.start("select", {"handles": [], "timeout_ms": int(seconds * 1000) + 1, "pinned": not context.is_workflow})
+
+
+def _give_up(end: float, patience_ms: int | None) -> None:
+    """Suspends the execution until a time, unless it is better to keep the process."""
+    context, left = _context.current(), end - time.time()
+    if context.history is None or context.writing or not context.history.is_worth_replaying():
+        return
+    long = context.is_workflow and left >= LONG - 0.5 if patience_ms is None else left > patience_ms / 1000
+    threading = sys.modules.get("threading")
+    if long and (threading is None or sum(not thread.daemon for thread in threading.enumerate()) <= 1):
+        context.suspend(None, int(left * 1000) + 1, replays=True)
+
+
+def _history(what: str) -> History | None:
+    if not _context.active():
+        return None
+    context = _context.current()
+    if context.no_history:
+        raise RuntimeError(f"{what} cannot be replayed: {context.no_history}")
+    return context.history
