@@ -285,7 +285,8 @@ func (r *replay) history() *History {
 		if ranAgain(r.v, state.ExecutionID{Run: c.Run, Step: c.Number, Attempt: 1}.String()) {
 			break // it may have another result now, which leads to other calls
 		}
-		if !strings.Contains(c.MemoKey, " ") { // with same_node=True, the key names the node
+		// With same_node=True, the key names the node. Whether an item gets a step depends on timing.
+		if !strings.Contains(c.MemoKey, " ") && c.Item == nil {
 			h.Calls = append(h.Calls, RecordedCall{c.Number, c.Target})
 		}
 	}

@@ -17,8 +17,8 @@ var harmless = map[string]string{
 	"submit_input Reused": "the request is refused, and every attempt warns about the reused answer",
 	"submit_step Item":    "they refuse a failed item by its Type, and make an ordinary call of a retried one",
 	"deploy Repair":       "the next deployment does not warn that it undoes a repair",
-	"submit_step Replay": "it is only set when every node supports the history",
-	"suspend Replays":    "the next attempt calls failed steps again, as it did in that version",
+	"submit_step Replay":  "it is only set when every node supports the history",
+	"suspend Replays":     "the next attempt calls failed steps again, as it did in that version",
 }
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later

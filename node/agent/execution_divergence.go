@@ -23,7 +23,7 @@ const (
 type divergence struct {
 	unmatched map[int]string // targets of the recorded calls not made yet, by step number
 	byTarget  map[string]int // counts of those
-	// ahead is callHints.Ahead of the latest call.
+	// ahead is callHints.Ahead of the latest call that does not continue a map.
 	ahead []string
 	// suspect reports that a new call was made while recorded ones were unmatched.
 	suspect bool
@@ -36,6 +36,9 @@ type divergence struct {
 type callHints struct {
 	// Ahead are the targets of parallel maps. How far ahead these submit depends on timing.
 	Ahead []string `json:"ahead"`
+	// ContinuesMap reports that the call is for later items of such a map. A replay may get further
+	// with these than the earlier attempt did, so only calls of the same target can hold them back.
+	ContinuesMap bool `json:"continues_map"`
 	// Blocks reports that the process can do nothing else until the call is answered.
 	Blocks bool `json:"blocks"`
 }
@@ -56,10 +59,13 @@ func newDivergence(calls []scheduler.RecordedCall) divergence {
 	return d
 }
 
-// expects reports whether recorded calls are still to be made, apart from those of some targets.
-func (d *divergence) expects(except []string) bool {
+// expects reports whether recorded calls should have been made before a new call.
+func (d *divergence) expects(c *call) bool {
+	if c.ContinuesMap {
+		return d.byTarget[c.Target] > 0
+	}
 	n := len(d.unmatched)
-	for _, target := range except {
+	for _, target := range c.Ahead {
 		n -= d.byTarget[target]
 	}
 	return n > 0
@@ -75,10 +81,10 @@ func (d *divergence) match(step int) bool {
 	return ok
 }
 
-// firstUnmatched returns the step of the oldest recorded call that is still expected, 0 if none is.
-func (d *divergence) firstUnmatched(except []string) (first int) {
+// firstUnmatched returns the step of the oldest recorded call of some targets that was not made, or 0.
+func (d *divergence) firstUnmatched(of func(target string) bool) (first int) {
 	for step, target := range d.unmatched {
-		if (first == 0 || step < first) && !slices.Contains(except, target) {
+		if (first == 0 || step < first) && of(target) {
 			first = step
 		}
 	}
@@ -92,7 +98,9 @@ func (e *execution) callLocked(c *call) {
 		e.askLocked(c.SubmitStep, c.done)
 		return
 	}
-	c.Replay.OnlyRecorded, h.ahead = h.strict && h.expects(c.Ahead), c.Ahead
+	if c.Replay.OnlyRecorded = h.strict && h.expects(c); !c.ContinuesMap {
+		h.ahead = c.Ahead
+	}
 	h.asking++
 	e.askLocked(c.SubmitStep, func(p scheduler.Reply) {
 		held := p.Err != nil && p.Err.Code == scheduler.CodeNewCall
@@ -102,7 +110,7 @@ func (e *execution) callLocked(c *call) {
 			h.held = append(h.held, c)
 		} else if id, ok := state.ParseExecutionID(p.Answer.ExecutionID); ok {
 			h.callsOf[p.Answer.ExecutionID] = append(h.callsOf[p.Answer.ExecutionID], c.Replay.Call)
-			if !h.match(id.Step) && !h.match(p.Answer.Replaces) && h.expects(c.Ahead) {
+			if !h.match(id.Step) && !h.match(p.Answer.Replaces) && h.expects(c) {
 				h.suspect = true
 			}
 		}
@@ -127,7 +135,7 @@ func (e *execution) releaseLocked() {
 	held := h.held
 	h.held = nil
 	for _, c := range held {
-		if h.expects(c.Ahead) {
+		if h.expects(c) {
 			h.held = append(h.held, c)
 		} else {
 			e.callLocked(c)
@@ -152,7 +160,9 @@ func (e *execution) failIfHeld() bool {
 		return false
 	}
 	c := h.held[0]
-	step := h.firstUnmatched(c.Ahead)
+	step := h.firstUnmatched(func(target string) bool {
+		return c.ContinuesMap && target == c.Target || !c.ContinuesMap && !slices.Contains(c.Ahead, target)
+	})
 	before := scheduler.Call{Target: h.unmatched[step]}
 	e.a.mu.Unlock()
 	if read := e.readCalls(step); read != nil {
@@ -175,7 +185,7 @@ func (e *execution) warnIfDiverged(complete bool) {
 	e.a.mu.Lock()
 	step := 0
 	if h := e.history; h != nil && (complete || h.suspect) && !e.reported {
-		step = h.firstUnmatched(h.ahead)
+		step = h.firstUnmatched(func(target string) bool { return !slices.Contains(h.ahead, target) })
 	}
 	e.a.mu.Unlock()
 	if step == 0 {

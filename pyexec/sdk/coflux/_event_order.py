@@ -17,29 +17,17 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import Context as Variables
 from contextvars import copy_context
 from types import FrameType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from coflux import _context
-from coflux._history import History, Observation
+from coflux import _context, _replay
+
+if TYPE_CHECKING:
+    from coflux._history import History, Observation
 
 # Seconds after which a recorded event is given up if nothing waits for it and others are ready.
 _STALL = 10.0
 # Iterations after which an event is handed over although the loop is still busy.
 _MAX_SPINS = 100
-
-_call_at = asyncio.BaseEventLoop.call_at
-
-
-def install() -> None:
-    """Routes the timers of all event loops through their Order."""
-
-    def call_at(loop: asyncio.BaseEventLoop, when: float, callback: Callable[..., object], *args: Any, context: Variables | None = None) -> asyncio.TimerHandle:
-        order = of(loop)
-        if order is None:
-            return _call_at(loop, when, callback, *args, context=context)
-        return order.timer(when, callback, args, context)
-
-    asyncio.BaseEventLoop.call_at = call_at  # type: ignore[method-assign,assignment]
 
 
 def waiting() -> AbstractContextManager[Wait | None]:
@@ -131,7 +119,7 @@ class Order:
                 self._remove(timer)
                 callback(*args)
 
-        timer.handle = _call_at(self.loop, when, expire, context=variables)
+        timer.handle = _replay.call_at(self.loop, when, expire, context=variables)
         self._timers[timer] = None
         if len(self._timers) > self._prune_at:
             self._prune()
@@ -185,7 +173,7 @@ class Order:
             if not self._arrived or any(wait.name is None for wait in self._waits):
                 return True
             if not self._diverged:  # the function may be busy with I/O of its own
-                self._stall = self._stall or _call_at(self.loop, self.loop.time() + _STALL, self._stalled)
+                self._stall = self._stall or _replay.call_at(self.loop, self.loop.time() + _STALL, self._stalled)
                 return True
             self.history.skip(events.popleft()["id"])
         return False

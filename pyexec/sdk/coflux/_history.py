@@ -12,6 +12,7 @@ import sys
 import time
 from _thread import RLock, _count
 from collections import deque
+from contextvars import ContextVar
 
 TYPE_CHECKING = False
 
@@ -31,9 +32,12 @@ EFFECTS = frozenset(("submit_execution", "submit_input", "cancel", "label", "sus
 _LAST = "last "
 
 _USE_SLEEP = (
-    "suspend() at {} has restarted this function several times without a new call. It starts the function again from its beginning, "
-    "so the next line is never reached. To wait and then continue, use coflux.sleep()."
+    "suspend() at {} has restarted this function several times without a new call. It never returns: the function starts "
+    "again from its beginning. To wait and then continue on the next line, use coflux.sleep()."
 )
+
+# Whether the current call is for later items of a parallel map, whose timing is not replayed.
+continues_map = ContextVar("coflux_continues_map", default=False)
 
 # Whether this process has a checkpoint. Only then is it tracked where calls are made.
 uses_checkpoints = False
@@ -212,7 +216,7 @@ class History:
                 return self._context.channel.request(method, params)
             self._requests += 1
             if self._expects_calls and self.maps:
-                params["ahead"] = sorted({*self.maps} - {params.get("target")} if params.get("mapped") else {*self.maps})
+                params["ahead"], params["continues_map"] = sorted({*self.maps}), continues_map.get()
             if (turns := self.turns) is None:
                 return self._context.channel.request(method, params)
             return turns.request(method, params)

@@ -79,13 +79,25 @@ class _Flow:
             if uses or any(map(self.depends, tests)):
                 # A counter that the checkpoint does not restore starts again.
                 counters = {_path(each.target) for each in ast.walk(node) if isinstance(each, ast.AugAssign)} - self._names
-                return Block(node.lineno, _last(node), counters.isdisjoint(_mentions(node.test)))
+                return Block(node.lineno, _last(node), counters.isdisjoint(_mentions(node.test)) and not self._polls(node, node.body))
         elif isinstance(node, ast.If) and self.depends(node.test):
-            repeats = any(isinstance(each, _LOOPS) for each in outer) or _suspends(node.body + node.orelse)
-            return Block(node.lineno, _last(node), repeats)
+            body = node.body + node.orelse
+            repeats = _suspends(body) or any(isinstance(each, _LOOPS) for each in outer)
+            return Block(node.lineno, _last(node), repeats and not self._polls(node, body))
         elif isinstance(node, _FUNCTIONS) and _suspends(node.body) and self._reads:
+            if guards := self._guards(node, ast.Return):
+                return Block(guards[0].lineno, _last(node), not self._polls(node, node.body))
             return Block(min(self._reads), _last(node), False)
         return None
+
+    def _polls(self, node: ast.stmt, body: list[ast.stmt]) -> bool:
+        """Reports whether a block may suspend in order to poll the same calls again.
+
+        It then has an exit that does not depend on the checkpoint, which only counts the tries.
+        """
+        exits = (ast.Break, ast.Return)
+        conditions = [each for each in _own_statements(node) if isinstance(each, ast.If) and not self.depends(each.test)]
+        return _suspends(body) and any(isinstance(each, exits) for condition in conditions for each in ast.walk(condition))
 
     def _guards(self, loop: ast.stmt, exits: type[ast.stmt] | tuple[type[ast.stmt], ...]) -> list[ast.If]:
         """Returns the conditions in a loop that depend on the checkpoint and leave the turn."""

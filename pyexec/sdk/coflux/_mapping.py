@@ -19,7 +19,7 @@ from _queue import Empty, SimpleQueue
 from _thread import allocate_lock, start_new_thread
 from collections import deque
 
-from coflux import _batch, _context, _errors, _items, _script
+from coflux import _batch, _context, _errors, _history, _items, _script
 from coflux._channel import Disconnected
 from coflux._sizes import MAPS, Sizes
 
@@ -116,6 +116,8 @@ class Mapping:
         try:
             while (part := self._next()) is not None:
                 yield from self._of(part)
+            if self._context.history is not None and self._made:
+                self._context.history.maps.remove(self._target.name)
         except GeneratorExit:
             self._left = self._ended = True
             self._cancel()
@@ -173,14 +175,19 @@ class Mapping:
         self._paid = 0
         self._made += 1
         self._taken += len(items)
+        token = _history.continues_map.set(part.first > 0)
         try:
             self._start(part, self._target if self._ordinary else None)
+            if self._context.history is not None and part.first == 0:
+                self._context.history.maps.append(self._target.name)
             if self._left:
                 self._cancel()
         except BaseException as exc:
             self._end(exc)
         else:
             self._arrived.put(part)
+        finally:
+            _history.continues_map.reset(token)
 
     def _end(self, problem: BaseException | None) -> None:
         """Submits nothing more; the problem is raised behind the results."""

@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
-import sys
-
 from coflux._history import History
 from coflux._imported import Watcher
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from asyncio import TimerHandle
+    from collections.abc import Callable
+    from types import ModuleType
     from typing import Any
 
     from coflux._context import Context
     from coflux._target import Target
 
-_watching = False
+_watcher: Watcher | None = None
+
+# asyncio's own BaseEventLoop.call_at, once it is replaced.
+call_at: Callable[..., TimerHandle]
 
 
 def begin(context: Context, target: Target[..., Any], given: dict[str, Any]) -> None:
@@ -38,13 +42,20 @@ def begin(context: Context, target: Target[..., Any], given: dict[str, Any]) -> 
 
 def _watch_asyncio() -> None:
     """Hooks into asyncio before its first timer is set, without importing it."""
-    global _watching
-    if not _watching:
-        _watching = True
-        _install() if "asyncio" in sys.modules else Watcher(["asyncio"], _install)
+    global _watcher
+    if _watcher is None:
+        _watcher = Watcher(["asyncio"], _hook_timers)
 
 
-def _install(*_: object) -> None:
-    from coflux import _event_order
+def _hook_timers(_: str, asyncio: ModuleType) -> None:
+    """Routes the timers of event loops through _event_order."""
+    global call_at
+    call_at = asyncio.BaseEventLoop.call_at
 
-    _event_order.install()
+    def ordered(loop: Any, when: float, callback: Any, *args: Any, context: Any = None) -> Any:
+        from coflux import _event_order
+
+        order = _event_order.of(loop)
+        return call_at(loop, when, callback, *args, context=context) if order is None else order.timer(when, callback, args, context)
+
+    asyncio.BaseEventLoop.call_at = ordered

@@ -23,9 +23,9 @@ class Sizes:
 
     def __init__(self) -> None:
         context = _context.current()
-        self._number = context.maps
+        self._number = context.maps if context.history is None else context.history.map_number(context.maps)
         self._name = f"_maps{self._number // SHARE}"
-        context.maps += 1
+        context.maps = self._number + 1
 
     def get(self) -> tuple[Any, ...]:
         found: tuple[Any, ...] = _checkpoints.read(self._name, {}).get(self._number, (0,))

@@ -173,7 +173,7 @@ def _stack() -> list[FrameType]:
     """Returns the frames of the user's code in this thread or asyncio task, the innermost first."""
     frames = []
     frame: FrameType | None = sys._getframe(1)
-    while frame is not None and frame.f_globals.get("__name__") != "asyncio.events":
+    while frame is not None and frame.f_globals.get("__name__") not in ("asyncio.events", "coflux._execute"):
         if not frame.f_code.co_filename.startswith((_HERE, "<frozen")):
             frames.append(frame)
         frame = frame.f_back
