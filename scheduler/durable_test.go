@@ -58,8 +58,8 @@ func TestDurableFindsItsSteps(t *testing.T) {
 		t.Fatalf("the next attempt is %+v", e)
 	}
 	// In another order, and with other numbers.
-	if got := r.called(root, 1, "2", 0); got == other {
-		t.Error("a step that failed is not called again")
+	if got := r.called(root, 1, "2", 0); got != other {
+		t.Error("a step that failed is called again")
 	}
 	if got := r.called(root, 2, "1", 0); got != first {
 		t.Errorf("the first of two equal calls is %s, want %s", got, first)

@@ -87,6 +87,7 @@ type placedCall struct {
 type replay struct {
 	v           *state.View
 	strict      bool
+	workflow    bool // the step is the root of its run
 	observed    []placedObservation
 	skipped     map[int64]bool
 	lastID      int64
@@ -98,7 +99,7 @@ type replay struct {
 
 // replayFor returns the state at the start of an attempt.
 func replayFor(v *state.View, e *state.Execution) *replay {
-	r := &replay{v: v, strict: v.Run(e.Run).Strict, skipped: map[int64]bool{}}
+	r := &replay{v: v, strict: v.Run(e.Run).Strict, workflow: e.Step == 1, skipped: map[int64]bool{}}
 	attempts := []*state.Execution{e}
 	for before := range v.AttemptsBefore(e.ID()) {
 		if before.Lap != e.Lap {
@@ -212,8 +213,10 @@ func (r *replay) retry(keep bool) {
 		r.observed = append(r.observed[:cut], slices.DeleteFunc(r.observed[cut:], func(o placedObservation) bool { return o.Kind != state.ObservedDone })...)
 	}
 	// A timeout or a time on which no call depends would only make the next attempt fail in the same way.
+	// A task also sleeps again, but a workflow need not wait for days once more.
 	r.forget(func(o placedObservation) bool {
-		return !r.influenced(o) && (o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow)
+		timed := o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow
+		return !r.influenced(o) && (timed || o.Kind == state.ObservedSleep && !r.workflow)
 	})
 	// Calls without a memo key are made again, and a handle of a step that runs again is a new argument.
 	r.calls = slices.DeleteFunc(r.calls, func(c placedCall) bool { return c.MemoKey == "" || refersToCalls(c.Step) })

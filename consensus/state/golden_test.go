@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -106,6 +107,13 @@ func goldenRows() []Row {
 	}
 }
 
+// schema3Rows follow laterRows.
+func schema3Rows() []Row {
+	return []Row{
+		&Observations{Run: "R1", Step: 1, Attempt: 2, Number: 3, More: true, List: []Observation{{ID: 4, Kind: ObservedFailure, Key: "R1:2:1", Value: 5, Call: "ab#0", Request: 6}}},
+	}
+}
+
 // laterRows follow goldenRows. They may need schema 2.
 func laterRows() []Row {
 	return []Row{
@@ -154,7 +162,7 @@ func TestGoldenRows(t *testing.T) {
 	t.Parallel()
 	var now strings.Builder
 	tables := map[Table]bool{TableMeta: true} // written by Apply alone
-	for _, r := range append(goldenRows(), laterRows()...) {
+	for _, r := range slices.Concat(goldenRows(), laterRows(), schema3Rows()) {
 		body, err := encode(r)
 		if err != nil {
 			t.Fatal(err)
@@ -167,7 +175,7 @@ func TestGoldenRows(t *testing.T) {
 			t.Errorf("no golden row of %v", s.number)
 		}
 	}
-	rows := append(goldenRows(), laterRows()...)
+	rows := slices.Concat(goldenRows(), laterRows(), schema3Rows())
 	for i, line := range strings.Split(strings.TrimSpace(golden(t, "rows.golden", now.String())), "\n") {
 		body, _ := hex.DecodeString(strings.Fields(line)[2])
 		r, err := Effect{Table: rows[i].table(), Row: body}.row()

@@ -17,6 +17,7 @@ SECTIONS = {
     "Tasks and workflows": ["task", "workflow", "stub", "Target"],
     "Options": ["Retries", "Cache", "Defer", "Streams"],
     "Waiting for calls": ["Execution", "Handle", "select", "cancel", "group", "suspense", "suspend"],
+    "Time": ["sleep", "asleep", "now"],
     "Streams": ["stream", "Stream", "StreamIterator"],
     "Checkpoints": ["Checkpoint", "flush"],
     "Schedules": ["scheduled_time"],

@@ -62,7 +62,7 @@ class OptionsTest(unittest.TestCase):
         seen = set()
         for decorator in (cf.task, cf.workflow):
             for name, parameter in inspect.signature(decorator).parameters.items():
-                if parameter.annotation == "bool" and parameter.default is False:
+                if parameter.annotation == "bool" and parameter.default is False and name != "strict":  # the execution reports it
                     seen.add(name)
                     with self.subTest(decorator=decorator.__name__, option=name):
                         self.assertEqual(decorator(**{name: True})(target).options.wire(), {name: True})
