@@ -109,6 +109,7 @@ type InputRequest struct {
 	Actions      []string            `json:"actions"` // labels: respond, dismiss
 	Initial      json.RawMessage     `json:"initial"`
 	Requires     map[string][]string `json:"requires"`
+	Alias        string              `json:"alias"`    // as in scheduler.SubmitInput
 	Unshared     bool                `json:"unshared"` // reuse_answer=False: each ask is a new question
 	Reused       string              `json:"reused"`   // as in scheduler.SubmitInput
 	Turn

@@ -18,6 +18,9 @@ type Value struct {
 	// Exact is a small value as Python pickles it, base64, where the JSON does not say its exact type.
 	Key   string `json:"key,omitempty"`
 	Exact string `json:"exact,omitempty"`
+	// Canonical and Local are as in state.Value.
+	Canonical string `json:"canonical,omitempty"`
+	Local     bool   `json:"local,omitempty"`
 }
 
 // Inline makes the Value of a JSON text.

@@ -1,6 +1,11 @@
 package scheduler
 
-import "github.com/coflux-mesh/coflux/consensus/state"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
 
 // maxCacheText bounds namespace and version.
 const maxCacheText = 200
@@ -21,11 +26,12 @@ func cacheKey(s *state.Step) (string, error) {
 	if c.MaxAge != nil && *c.MaxAge < 0 {
 		return "", refuse(CodeBadRequest, "cache: the greatest age is %d ms: give at least 0, or none for any age", *c.MaxAge)
 	}
-	namespace := c.Namespace
-	if namespace == "" {
-		namespace = s.Module + ":" + s.Target
-	}
-	return argumentsKey(namespace, c.Version, p, s.Arguments), nil
+	return cacheKeyOf(s, canonical(s.Arguments, false)), nil
+}
+
+func cacheKeyOf(s *state.Step, arguments []state.Value) string {
+	c := s.Cache
+	return argumentsKey(cmp.Or(c.Namespace, s.Module+":"+s.Target), c.Version, Params{All: c.All, Indexes: c.Params}, arguments)
 }
 
 // maxCandidates bounds what is looked at for a cache hit: values that are too old stay in the index.
@@ -38,26 +44,33 @@ func (d *decision) useCache(e *state.Execution) {
 	if step.Cache == nil {
 		return
 	}
-	var newest *state.Execution
-	for w := range d.Lineage(e.Workspace) {
-		if x := d.candidate(e, w.ID, step.Cache.MaxAge); x != nil && (newest == nil || x.CreatedAt > newest.CreatedAt) {
-			newest = x
+	keys := []string{e.CacheKey}
+	if slices.ContainsFunc(step.Arguments, hasCanonical) {
+		// Older versions store their entries under the ordinary keys of the arguments.
+		keys = slices.Compact(append(keys, cacheKeyOf(step, step.Arguments)))
+	}
+	var result *state.Result
+	var newest int64
+	for _, key := range keys {
+		for w := range d.Lineage(e.Workspace) {
+			if x := d.candidate(e, w.ID, key, step.Cache.MaxAge); x != nil && (result == nil || x.CreatedAt > newest) {
+				result, newest = &state.Result{Type: state.ResultCached, Link: x.ID().String()}, x.CreatedAt
+			}
+		}
+		if k := d.kept(e, key, step.Cache.MaxAge); k != nil && (result == nil || k.CreatedAt > newest) {
+			result, newest = &state.Result{Type: state.ResultCached, Link: k.Execution, Value: &k.Value}, k.CreatedAt
 		}
 	}
-	if k := d.kept(e, step.Cache.MaxAge); k != nil && (newest == nil || k.CreatedAt > newest.CreatedAt) {
-		d.finish(e, &state.Result{Type: state.ResultCached, Link: k.Execution, Value: &k.Value})
-		return
-	}
-	if newest != nil {
-		d.finish(e, &state.Result{Type: state.ResultCached, Link: newest.ID().String()})
+	if result != nil {
+		d.finish(e, result)
 	}
 }
 
 // candidate is the newest execution in a workspace that may stand in for e, nil when there is none. One that is out of contact does not,
 // although memos and durable runs do find it.
-func (d *decision) candidate(e *state.Execution, workspace string, age *int64) *state.Execution {
+func (d *decision) candidate(e *state.Execution, workspace, key string, age *int64) *state.Execution {
 	looked := 0
-	for x := range d.Cached(workspace, e.CacheKey) {
+	for x := range d.Cached(workspace, key) {
 		if looked++; looked > maxCandidates {
 			return nil
 		}

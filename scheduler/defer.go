@@ -10,7 +10,7 @@ func deferKey(s *state.Step, p *Params) (string, error) {
 	if err := checkParams("defer", *p); err != nil {
 		return "", err
 	}
-	return argumentsKey(s.Module+":"+s.Target, "", *p, s.Arguments), nil
+	return argumentsKey(s.Module+":"+s.Target, "", *p, canonical(s.Arguments, false)), nil
 }
 
 // collapse leaves one of the executions with e's defer key that no agent was given yet: the one with the latest time to

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,6 +26,8 @@ type SubmitInput struct {
 	Key string
 	// FormerKey is what Key was in the first format of stored data, if that is another one. An older leader ignores it.
 	FormerKey string `codec:",omitempty"`
+	// Alias is what Key would be with the canonical keys of the placeholders; "" if they have none.
+	Alias string `codec:",omitempty"`
 	// Ordinal is set for a question whose answer is not shared: it is the n-th with this Key that
 	// Execution asks, from 1. Only other attempts of the same step and recurrence find it.
 	Ordinal int `codec:",omitempty"`
@@ -76,10 +79,11 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 	if r.Ordinal > 0 {
 		key = fmt.Sprintf("%s (step %d, recurrence %d, ask %d)", key, by.Step, by.Lap, r.Ordinal)
 	}
-	found := d.asked(by, key)
+	alias := d.inputAlias(by, r)
+	found := d.asked(by, key, d.InputByKey)
 	former := found == nil && r.Ordinal == 0
 	if former {
-		found = d.asked(by, r.FormerKey)
+		found = cmp.Or(d.asked(by, r.FormerKey, d.InputByKey), d.asked(by, alias, d.InputByAlias))
 	}
 	if found != nil {
 		if !former && !r.asks(found, placeholders) {
@@ -91,7 +95,7 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 	}
 	run := *d.Run(by.Run)
 	run.Inputs++
-	in := &state.Input{Run: run.ID, Number: run.Inputs, Workspace: by.Workspace, Execution: by.ID().String(), Request: r.Number, Key: key,
+	in := &state.Input{Run: run.ID, Number: run.Inputs, Workspace: by.Workspace, Execution: by.ID().String(), Request: r.Number, Key: key, Alias: alias,
 		Template: r.Template, Placeholders: placeholders, Schema: r.Schema, Initial: r.Initial, Title: r.Title, Actions: r.Actions,
 		Requires: r.Requires, CreatedAt: d.now}
 	d.Put(&run)
@@ -115,7 +119,7 @@ func (d *decision) noteReuse(by *state.Execution, input string) (Answer, error) 
 }
 
 func (r *SubmitInput) check() error {
-	size := len(r.Template) + len(r.Schema) + len(r.Initial) + len(r.Title) + len(r.Key)
+	size := len(r.Template) + len(r.Schema) + len(r.Initial) + len(r.Title) + len(r.Key) + len(r.Alias)
 	for _, label := range r.Actions {
 		size += len(label)
 	}
@@ -152,12 +156,12 @@ func valuesOf(placeholders []state.Placeholder) []state.Value {
 }
 
 // asked finds the input of the run with the key in the workspace of the execution or the nearest that it inherits from.
-func (d *decision) asked(by *state.Execution, key string) *state.Input {
+func (d *decision) asked(by *state.Execution, key string, find func(run, workspace, key string) *state.Input) *state.Input {
 	if key == "" {
 		return nil
 	}
 	for w := range d.Lineage(by.Workspace) {
-		if in := d.InputByKey(by.Run, w.ID, key); in != nil {
+		if in := find(by.Run, w.ID, key); in != nil {
 			return in
 		}
 	}
@@ -167,15 +171,14 @@ func (d *decision) asked(by *state.Execution, key string) *state.Input {
 // asks tells whether an input asks the same. Title, actions and the initial answer may differ: the first ones stay.
 func (r *SubmitInput) asks(in *state.Input, placeholders []state.Placeholder) bool {
 	return in.Template == r.Template && in.Schema == r.Schema && in.Requires.Text() == r.Requires.Text() &&
-		placeholdersKey(in.Placeholders) == placeholdersKey(placeholders)
+		equalPlaceholders(in.Placeholders, placeholders)
 }
 
-func placeholdersKey(placeholders []state.Placeholder) string {
-	var names strings.Builder
-	for _, p := range placeholders {
-		writeText(&names, p.Name)
-	}
-	return argumentsKey(names.String(), "", Params{All: true}, valuesOf(placeholders))
+func equalPlaceholders(a, b []state.Placeholder) bool {
+	key := func(v state.Value) string { return argumentsKey("", "", Params{All: true}, []state.Value{v}) }
+	return slices.EqualFunc(a, b, func(a, b state.Placeholder) bool {
+		return a.Name == b.Name && (key(a.Value) == key(b.Value) || a.Value.Canonical != "" && a.Value.Canonical == b.Value.Canonical)
+	})
 }
 
 // RespondInput answers an open input, asked from outside. The value was checked against the schema where it came in: that

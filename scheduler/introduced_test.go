@@ -19,6 +19,9 @@ var harmless = map[string]string{
 	"deploy Repair":       "the next deployment does not warn that it undoes a repair",
 	"submit_step Replay":  "it is only set when every node supports the history",
 	"suspend Replays":     "the next attempt calls failed steps again, as it did in that version",
+
+	"submit_input Alias":         "the question is found by its ordinary key alone, as before",
+	"submit_step CanonicalEqual": "the call is found by its ordinary key alone, as before",
 }
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later

@@ -219,9 +219,9 @@ func (d *decision) keep(k *KeptValue) {
 }
 
 // kept is the newest value for a first attempt that was kept of a packed execution, nil when there is none.
-func (d *decision) kept(e *state.Execution, age *int64) (newest *state.Kept) {
+func (d *decision) kept(e *state.Execution, key string, age *int64) (newest *state.Kept) {
 	for w := range d.Lineage(e.Workspace) {
-		for k := range d.Kept(w.ID, e.CacheKey) {
+		for k := range d.Kept(w.ID, key) {
 			if age != nil && (*age == 0 || d.now-k.CompletedAt > *age) || d.unreadable(k) {
 				continue
 			}

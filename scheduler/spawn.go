@@ -29,7 +29,7 @@ const maxSpawnArguments = state.MaxEntry * 3 / 4
 func sizeOf(values []state.Value) (bytes int) {
 	const fields = 64 // names of fields and lengths, of a value or a reference
 	for i := range values {
-		bytes += len(values[i].Data) + len(values[i].BlobKey) + len(values[i].Key) + len(values[i].Exact) + fields
+		bytes += len(values[i].Data) + len(values[i].BlobKey) + len(values[i].Key) + len(values[i].Canonical) + len(values[i].Exact) + fields
 		for _, r := range values[i].References {
 			bytes += len(r.Kind) + len(r.ID) + len(r.Module) + len(r.Target) + len(r.Format) + len(r.BlobKey) + len(r.Metadata) + len(r.Name) + fields
 		}

@@ -22,6 +22,8 @@ type SubmitStep struct {
 	Once bool
 	// Equal is how many equal calls (CallKey) Parent has made before. Only durable runs ask.
 	Equal int
+	// CanonicalEqual is the same count by CanonicalCallKey.
+	CanonicalEqual int `codec:",omitempty"`
 	// Streams is how it writes its streams, as in state.Step.
 	Streams string
 	// Item is set for an item of a map that was in a batch before.
@@ -106,6 +108,10 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 			key += " " + d.homeOf(parent)
 		}
 	}
+	var alias string
+	if !item.failed() {
+		key, alias = d.resolveAlias(&run, parent, r, key)
+	}
 	own := run.Durable && r.Memo == nil
 	if found := d.replayed(parent, r, key, own); found != nil {
 		return d.hit(parent, r, found), nil
@@ -139,7 +145,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	step := &state.Step{
 		Run: run.ID, Number: run.Steps, Module: r.Module, Target: r.Target, Type: r.Type, Parent: parent.ID().String(),
 		Request: r.Number, Group: r.Group, Arguments: arguments, CreatedAt: d.now, Requires: requires, Item: item.row(),
-		MemoKey: key, Once: r.Once, Items: r.Items, Streams: r.Streams, Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow), Memo: r.Options.Memo,
+		MemoKey: key, Alias: alias, Once: r.Once, Items: r.Items, Streams: r.Streams, Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow), Memo: r.Options.Memo,
 	}
 	if err := setOptions(step, r.Options); err != nil {
 		return Answer{}, err

@@ -36,6 +36,8 @@ type Input struct {
 	Request   int64  `codec:"q"`
 	// Key finds it for later questions within the run, "" for none.
 	Key string `codec:"k,omitempty"`
+	// Alias is what Key would be with the canonical keys of the placeholders; "" if they have none.
+	Alias string `codec:"al,omitempty"`
 	// Template is Markdown with placeholders, whose values are sorted by name.
 	Template     string        `codec:"t"`
 	Placeholders []Placeholder `codec:"p,omitempty"`
@@ -122,6 +124,11 @@ func (v *View) InputByCause(execution ExecutionID, request int64) *Input {
 // InputByKey finds the input of a run that was asked for with the key in a workspace, nil when there is none.
 func (v *View) InputByKey(run, workspace, key string) *Input {
 	return first[*Input](v, TableInputs, "key", join(run, workspace, key))
+}
+
+// InputByAlias is like InputByKey, for the alias.
+func (v *View) InputByAlias(run, workspace, alias string) *Input {
+	return first[*Input](v, TableInputs, "alias", join(run, workspace, alias))
 }
 
 // RunInputs walks the inputs of a run, in the order of their numbers.

@@ -14,6 +14,8 @@ import (
 // Older versions preserve fields that they do not know.
 var kept = []string{
 	"inputs ReusedBy",
+	"inputs Alias",
+	"steps Alias",
 	"steps Item",
 	"executions ReplaysFrom",
 	"executions Warnings",

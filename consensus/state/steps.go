@@ -44,6 +44,8 @@ type Step struct {
 	Requires Tags `codec:"rq,omitempty"`
 	// MemoKey finds it for later calls within the run, "" when it is not memoised.
 	MemoKey string `codec:"mk,omitempty"`
+	// Alias is what MemoKey would be with the canonical keys of the arguments; "" if they have none.
+	Alias string `codec:"al,omitempty"`
 	// Recurrent: the value null is followed by another attempt, after the delay.
 	Recurrent bool `codec:"rc,omitempty"`
 	// Durable: an attempt that is lost with its node or process is followed by another that finds the steps that it has made. A
@@ -125,4 +127,14 @@ func (v *View) StepByCause(parent ExecutionID, request int64) *Step {
 // Children walks the steps that an execution submitted, in the order of its requests.
 func (v *View) Children(parent ExecutionID) iter.Seq[*Step] {
 	return walk[*Step](v, TableSteps, "cause", join(parent.String()), "")
+}
+
+// StepByAlias returns a step of the run with the alias, or nil. All such steps have one MemoKey.
+func (v *View) StepByAlias(run, alias string) *Step {
+	return first[*Step](v, TableSteps, "alias", join(run, alias))
+}
+
+// AliasedStep returns a step of the run that has the memo key and an alias, or nil.
+func (v *View) AliasedStep(run, memoKey string) *Step {
+	return first[*Step](v, TableSteps, "aliased", join(run, memoKey))
 }

@@ -76,6 +76,15 @@ func by[T Row](name string, key func(T) (string, bool)) index {
 	return index{name, func(r Row) (string, bool) { return key(r.(T)) }}
 }
 
+// aliasKey is the place of a row in an index that has only rows with an alias. Most rows have none,
+// and then no key is built.
+func aliasKey(alias string, row Row, parts ...string) (string, bool) {
+	if alias == "" {
+		return "", false
+	}
+	return join(parts...) + row.key(), true
+}
+
 // specs is the table of tables.
 var specs = []spec{
 	{TableMeta, "meta", func() Row { return &Meta{} }, nil, 0},
@@ -97,6 +106,8 @@ var specs = []spec{
 	}, 0},
 	{TableSteps, "steps", func() Row { return &Step{} }, []index{
 		by("cause", func(s *Step) (string, bool) { return join(s.Parent) + be8(s.Request), s.Parent != "" }),
+		by("alias", func(s *Step) (string, bool) { return aliasKey(s.Alias, s, s.Run, s.Alias) }),
+		by("aliased", func(s *Step) (string, bool) { return aliasKey(s.Alias, s, s.Run, s.MemoKey) }),
 	}, 0},
 	{TableExecutions, "executions", func() Row { return &Execution{} }, []index{
 		by("queue", func(e *Execution) (string, bool) { return e.queueKey(), e.Queued() }),
@@ -141,6 +152,7 @@ var specs = []spec{
 	{TableInputs, "inputs", func() Row { return &Input{} }, []index{
 		by("cause", func(i *Input) (string, bool) { return join(i.Execution) + be8(i.Request), true }),
 		by("key", func(i *Input) (string, bool) { return join(i.Run, i.Workspace, i.Key) + i.key(), i.Key != "" }),
+		by("alias", func(i *Input) (string, bool) { return aliasKey(i.Alias, i, i.Run, i.Workspace, i.Alias) }),
 		by("open", func(i *Input) (string, bool) {
 			return join(i.Workspace) + be8(i.CreatedAt) + i.key(), i.Response == nil
 		}),

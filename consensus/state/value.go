@@ -16,6 +16,12 @@ type Value struct {
 	// Key is the hex SHA-256 by which caches find equal arguments, where it is not that of the JSON text: dicts keep their
 	// order in the text, and are sorted for the key.
 	Key string `codec:"h,omitempty"`
+	// Canonical is a key of the whole value, references included, that is the same in every
+	// process. It is set only where Key and the references are not. Older versions ignore it.
+	Canonical string `codec:"c,omitempty"`
+	// Local means that Canonical stands for a path in a directory of the calling step, such as its
+	// working directory. It must not be compared with the keys of other steps.
+	Local bool `codec:"l,omitempty"`
 	// Exact is a small value as Python pickles it, base64, where the JSON does not say its exact type. Of a larger value
 	// it is the last reference, a fragment of the format FormatExact.
 	Exact string `codec:"x,omitempty"`

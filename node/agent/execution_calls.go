@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -84,12 +85,18 @@ func (e *execution) count(r *scheduler.SubmitStep, turn pyexec.Turn) {
 		e.equal = map[string]int{}
 	}
 	key := scheduler.CallKey(r)
-	r.Equal = e.equal[key]
+	stable := cmp.Or(scheduler.CanonicalCallKey(r), key) // the same in every attempt
+	ordinal := e.equal[stable]
 	if e.history != nil {
-		r.Replay.Call = e.identify(r.Number, "The call of "+r.Target, key[:20], &r.Equal, turn)
+		r.Replay.Call = e.identify(r.Number, "The call of "+r.Target, stable[:20], &ordinal, turn)
 		r.Replay.Answer = e.history.answers[r.Replay.Call]
 	}
-	e.equal[key] = r.Equal + 1
+	skipped := ordinal - e.equal[stable] // calls of completed turns
+	r.Equal = e.equal[key] + skipped
+	if stable != key {
+		r.CanonicalEqual = ordinal
+	}
+	e.equal[key], e.equal[stable] = r.Equal+1, ordinal+1
 }
 
 // ask sends a request in the name of the execution's session.

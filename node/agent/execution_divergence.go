@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -215,7 +216,7 @@ func (e *execution) describeDivergence(before, now scheduler.Call) string {
 		e.assign.Target, brief.Call(before.Target, before.Arguments), brief.Call(now.Target, now.Arguments))
 	if before.Target == now.Target {
 		key := func(v state.Value) string {
-			return scheduler.CallKey(&scheduler.SubmitStep{Arguments: []state.Value{v}})
+			return cmp.Or(v.Canonical, scheduler.CallKey(&scheduler.SubmitStep{Arguments: []state.Value{v}}))
 		}
 		for i := range min(len(before.Arguments), len(now.Arguments)) {
 			if key(before.Arguments[i]) != key(now.Arguments[i]) {

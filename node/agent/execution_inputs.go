@@ -30,7 +30,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 			return
 		}
 		r := &scheduler.SubmitInput{Execution: e.id, Number: req.Number, Key: req.Key, FormerKey: req.FormerKey, Template: req.Template, Schema: req.Schema,
-			Initial: req.Initial, Title: req.Title, Actions: req.Actions, Requires: req.Requires, Reused: req.Reused}
+			Initial: req.Initial, Title: req.Title, Actions: req.Actions, Requires: req.Requires, Reused: req.Reused, Alias: req.Alias}
 		if req.Unshared {
 			r.Ordinal = e.countAsk(&req)
 		}

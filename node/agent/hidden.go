@@ -154,6 +154,9 @@ func (e *execution) keep(ctx context.Context, v *pyexec.Value) (state.Value, err
 	vault := e.a.vault.Load()
 	inner, err := e.a.Values.Text(ctx, vault.Seal("", "value", string(data)))
 	out.Sealed, out.Key = &inner, vault.Digest(v.Key+string(text))
+	if v.Canonical != "" {
+		out.Canonical, out.Local = vault.Digest(v.Canonical), v.Local
+	}
 	return out, err
 }
 

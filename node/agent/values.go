@@ -73,7 +73,8 @@ func (v Values) toState(ctx context.Context, in *pyexec.Value) (out state.Value,
 	if err != nil {
 		return state.Value{}, err
 	}
-	if out.Key, out.Exact = in.Key, in.Exact; len(in.Key) > maxKey || len(in.Exact) > maxExact {
+	out.Key, out.Exact, out.Canonical, out.Local = in.Key, in.Exact, in.Canonical, in.Local
+	if len(in.Key) > maxKey || len(in.Canonical) > maxKey || len(in.Exact) > maxExact {
 		return state.Value{}, fmt.Errorf("the key of a value is longer than %d bytes, or its exact form than %d", maxKey, maxExact)
 	}
 	for i, raw := range in.References {

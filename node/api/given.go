@@ -13,11 +13,12 @@ import (
 //
 // An exact form is a pickle, and so are some fragments: a client that may send them may run code on the nodes.
 type givenValue struct {
-	Data       json.RawMessage  `json:"data"`     // in the form of executors, unless it is in a blob
-	Key        string           `json:"key"`      // of that blob
-	Size       int64            `json:"size"`     // of that blob, bytes
-	Exact      string           `json:"exact"`    // see state.Value
-	CacheKey   string           `json:"cacheKey"` // state.Value.Key
+	Data       json.RawMessage  `json:"data"`         // in the form of executors, unless it is in a blob
+	Key        string           `json:"key"`          // of that blob
+	Size       int64            `json:"size"`         // of that blob, bytes
+	Exact      string           `json:"exact"`        // see state.Value
+	CacheKey   string           `json:"cacheKey"`     // state.Value.Key
+	Canonical  string           `json:"canonicalKey"` // state.Value.Canonical
 	References []givenReference `json:"references"`
 }
 
@@ -41,10 +42,10 @@ const maxBeside = 4 << 10
 func parseGiven(text string) (argument, bool) {
 	var in givenValue
 	if json.Unmarshal([]byte(text), &in) != nil || (in.Data == nil) == (in.Key == "") || in.Key != "" && blob.CheckKey(in.Key) != nil ||
-		len(in.Exact) > maxBeside || len(in.CacheKey) > 64 || in.Size < 0 {
+		len(in.Exact) > maxBeside || len(in.CacheKey) > 64 || len(in.Canonical) > 64 || in.Size < 0 {
 		return argument{}, false
 	}
-	out := argument{text: in.Data, key: in.CacheKey, beside: state.Value{BlobKey: in.Key, Size: in.Size, Exact: in.Exact}}
+	out := argument{text: in.Data, key: in.CacheKey, beside: state.Value{BlobKey: in.Key, Size: in.Size, Exact: in.Exact, Canonical: in.Canonical}}
 	for _, r := range in.References {
 		ref := state.Reference{Kind: r.Type}
 		switch r.Type {

@@ -35,8 +35,10 @@ def send(mesh: Mesh, workspace: str, value: object, source: str) -> list[str]:
     """An argument for a submission. source begins the sentence that refuses what cannot be sent."""
     keep = functools.cache(lambda path: _upload_file(mesh, workspace, path))
     with tempfile.TemporaryDirectory(prefix="coflux-") as directory, _files.passing(keep):
-        wire = _codec.serialize(value, directory, source=source, keyed=True)
+        wire = _codec.serialize(value, directory, source=source, keyed=True, canonical=True)
         document: dict[str, object] = {"exact": wire.get("exact", ""), "cacheKey": wire.get("key", "")}
+        if "canonical" in wire:
+            document["canonicalKey"] = wire["canonical"]
         if wire["type"] == "file":
             document.update(key=_upload(mesh, str(wire["path"])), size=os.path.getsize(str(wire["path"])))
         else:

@@ -15,21 +15,26 @@ if TYPE_CHECKING:
     from typing import Any
 
     from coflux._encoder import References
+    from coflux._engine_paths import EnginePaths
 
 # A payload above this goes into a file.
 INLINE_LIMIT = 65536
 
 
-def serialize(value: object, directory: str, *, source: str = "", keyed: bool = False, shown: bool = False) -> dict[str, object]:
+def serialize(
+    value: object, directory: str, *, source: str = "", keyed: bool = False, shown: bool = False,
+    canonical: bool = False, paths: EnginePaths | None = None,
+) -> dict[str, object]:  # fmt: skip
     """The wire value; its fragments, and above the limit its text, are put into new files in the directory.
 
     source begins the sentence that refuses what cannot be passed on, for example "rows() returned". keyed adds the key
     by which a cache finds equal values. shown is for values that only people read: what cannot be passed on is described.
+    canonical adds the key of _canonical where the ordinary one is unstable or has one of the paths.
     """
     files = sys.modules.get("coflux._files")
     if files is not None and not shown and files.keeper.get() is None:
         with files.passing():
-            return serialize(value, directory, source=source, keyed=keyed)
+            return serialize(value, directory, source=source, keyed=keyed, canonical=canonical, paths=paths)
     encoder = Encoder(value, directory, source, keyed, shown)
     try:
         encoded = encoder.encode_top()
@@ -43,6 +48,11 @@ def serialize(value: object, directory: str, *, source: str = "", keyed: bool = 
         _fragments.add_exact(wire, value, encoder)
     if keyed and (encoder.classes or encoder.reordered or encoder.alike or encoder.notes or encoder.shared):
         wire["key"] = encoder.key(encoded)
+    if canonical and (encoder.unstable() or paths is not None and paths.occur_in(text)):
+        from coflux import _canonical
+
+        if found := _canonical.key(value, () if encoder.alike else encoder.referred, paths):
+            wire["canonical"], wire["local"] = found
     if encoder.notes:  # which are no part of the key
         for reference, notes in encoder.notes:
             reference.update(notes)

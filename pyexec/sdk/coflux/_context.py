@@ -10,6 +10,7 @@ from itertools import count
 
 from coflux import _codec
 from coflux._channel import Channel, RequestFailed
+from coflux._engine_paths import EnginePaths
 
 TYPE_CHECKING = False
 
@@ -86,6 +87,8 @@ class Context:
         self.maps = 0  # calls of map that may make batches
         self.explain: Callable[[BaseException | None], None] = lambda exc: None  # logs what helps with an error, or with files that were not found
         self.metrics: Any = None  # what _metrics remembers of this execution
+        self.durable_run = False  # later attempts find its calls by their keys
+        self.paths = EnginePaths()
         self.answers: dict[str, count[int]] = {}  # by input: counts the asks that consumed its answer
         self.history: History | None = None  # of a step of a durable run
         self.no_history = ""  # why such a step has none
@@ -247,8 +250,8 @@ class Context:
         except Exception:  # a log line must not end what it tells about
             return self.serialize(repr(value))
 
-    def serialize(self, value: object, source: str = "", keyed: bool = False, shown: bool = False) -> dict[str, object]:
-        return _codec.serialize(value, self.directory, source=source, keyed=keyed, shown=shown)
+    def serialize(self, value: object, source: str = "", keyed: bool = False, shown: bool = False, canonical: bool = False) -> dict[str, object]:
+        return _codec.serialize(value, self.directory, source=source, keyed=keyed, shown=shown, canonical=canonical, paths=self.paths)
 
     def end(self, method: str, params: dict[str, object], linger: float) -> None:
         """Sends the final message."""

@@ -60,6 +60,7 @@ class Encoder:
         self.reordered: list[tuple[dict[str, object], list[object]]] = []  # dicts, and their items in sorted order
         self.notes: list[tuple[dict[str, object], dict[str, object]]] = []  # references to what was pickled, and what is said of it beside the key
         self.shared = False  # a list, dict or set is in the value more than once
+        self.frozen = False  # the value has a frozenset, whose repr cannot be used to sort it
         self._met: set[int] = set()  # the ids of those that were encoded
         self._keyed = keyed
         self._shown = shown
@@ -139,13 +140,18 @@ class Encoder:
     def key(self, encoded: object) -> str:
         """The hash of the JSON with all dicts sorted, and of what the JSON leaves out."""
         if self.alike:
-            return _sha256(self.alike)
+            return sha256(self.alike)
         for wrapper, items in self.reordered:
             wrapper["items"], items[:] = items[:], wrapper["items"]  # type: ignore[call-overload]
         text = _json.dumps(encoded)
         for wrapper, items in self.reordered:
             wrapper["items"], items[:] = items[:], wrapper["items"]  # type: ignore[call-overload]
-        return _sha256(b"\n".join([text, *self.classes]))
+        return sha256(b"\n".join([text, *self.classes]))
+
+    def unstable(self) -> bool:
+        """Whether an equal value may have another key, so that a canonical key is worth its cost."""
+        pickled = any(reference[0] == "fragment" and reference[1] != "bytes" for reference in self.references)
+        return pickled or self.frozen or bool(self.classes)
 
     def inexact(self, value: Any) -> None:
         """Notes that the JSON does not say all about the value."""
@@ -186,6 +192,7 @@ class Encoder:
 
     def _frozenset(self, value: frozenset[Any]) -> dict[str, object]:
         self._grow(len(value))
+        self.frozen = True
         return {"type": "set", "items": [self.encode(item) for item in ordered(value)], "frozen": True}
 
     def _dict(self, value: dict[Any, Any]) -> dict[str, object]:
@@ -411,12 +418,14 @@ def ordered(values: Iterable[Any]) -> list[Any]:
     return sorted(values, key=None if set(map(type, values)) == {str} else repr)
 
 
-def _sha256(data: bytes) -> str:
-    try:  # hashlib would cost every process that calls something a millisecond
-        from _sha2 import sha256  # type: ignore[import-not-found,unused-ignore]
+def sha256(data: bytes | bytearray) -> str:
+    """The hex digest. Importing hashlib takes a millisecond, which pays off only for large data."""
+    name = "_sha2" if sys.version_info >= (3, 12) else "_sha256"
+    try:
+        module = __import__("hashlib" if len(data) > 1 << 18 or "hashlib" in sys.modules else name)
     except ImportError:
-        from hashlib import sha256
-    return str(sha256(data).hexdigest())
+        module = __import__("hashlib")
+    return str(module.sha256(data).hexdigest())
 
 
 def write_file(data: bytes | bytearray, directory: str, suffix: str) -> str:

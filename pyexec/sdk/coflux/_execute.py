@@ -9,6 +9,7 @@ import time
 from coflux import _context, _errors, _handles, _json, _leaving, _limits, _lookups, _output, _preload, _replay, _script, _snapshot, _target
 from coflux._channel import Channel
 from coflux._codec import deserialize, is_exact
+from coflux._engine_paths import EnginePaths
 from coflux._parameters import unwrapped
 from coflux._version import API_VERSION
 
@@ -63,6 +64,8 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
     context.scheduled_at, context.zone, context.zone_offset = params.get("scheduled_at"), params.get("zone"), params.get("zone_offset", 0)
     context.checkpoints = params.get("checkpoints") or {}
     context.memo = params.get("memo", False)
+    context.durable_run = "history" in params
+    context.paths = EnginePaths(cwd=params.get("working_dir"), temp=params.get("temp_dir"), code=os.environ.get("COFLUX_DEPLOYED"))
     _output.install(context)
     began = time.monotonic()
     target = None

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from coflux import _context
 from coflux._assets import Asset, asset
+from coflux._engine_paths import FILE_PREFIX
 
 if TYPE_CHECKING:
     _Path = pathlib.Path
@@ -107,11 +108,14 @@ def fetch(source: Asset) -> File:
     if source.metadata.total_count != 1:
         raise ValueError(f"the asset has {source.metadata.total_count} files, and a File is one")
     entry = source.entries[0]
-    directory = tempfile.mkdtemp(prefix="coflux-file-", dir=None if _context.active() else _outside().name)
+    directory = tempfile.mkdtemp(prefix=FILE_PREFIX, dir=None if _context.active() else _outside().name)
     file = File(entry._replace(path=entry.path.rpartition("/")[2]).restore(at=directory))
     if entry.path == file.name:
         os.utime(file, ns=(0, file.stat().st_mtime_ns - 10**9))  # a change within the same tick of the clock shows, too
         file._kept = source, _state(file)
+    if _context.active():
+        received = _state(file)
+        _context.current().paths.add_file(str(file), source.id, lambda: file.is_file() and _state(file) == received)
     return file
 
 

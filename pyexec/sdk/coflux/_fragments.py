@@ -52,7 +52,7 @@ class _Names:
         return set, (sorted(self.names),)
 
 
-class _Pickler(_failures.Pickler):
+class Pickler(_failures.Pickler):
     """Pickles generic models of pydantic too, and equal models alike."""
 
     def reducer_override(self, obj: Any) -> Any:
@@ -77,7 +77,7 @@ def _is_model(value: object) -> bool:
 def _dumps(value: Any, named: Callable[[Any], Any] | None = None) -> bytes:
     protocol = 5 if type(value).__name__ == "DataFrame" else 4  # 5 copies tables once less; keys of caches depend on it
     out = io.BytesIO()
-    pickler = (_Pickler if "pydantic" in sys.modules else _failures.Pickler)(out, protocol)
+    pickler = (Pickler if "pydantic" in sys.modules else _failures.Pickler)(out, protocol)
     if named is not None:
         kinds = (("coflux._handles", "Execution"), ("coflux._handles", "Input"), ("coflux._assets", "Asset"))
         named_types = {getattr(sys.modules[module], name): named for module, name in kinds if module in sys.modules}
@@ -86,7 +86,7 @@ def _dumps(value: Any, named: Callable[[Any], Any] | None = None) -> bytes:
     return out.getvalue()
 
 
-class _Alike(_Pickler):
+class _Alike(Pickler):
     """Pickles equal values alike: in whatever order their dicts and sets are, and whether equal parts are one object or several."""
 
     def __init__(self, file: io.BytesIO) -> None:
@@ -120,7 +120,7 @@ def alike(value: Any) -> bytes:
     return out.getvalue()
 
 
-class _Exact(_Pickler):
+class _Exact(Pickler):
     """Pickles a value without what its JSON refers to already."""
 
     referred: dict[int, tuple[int, object]]

@@ -124,7 +124,7 @@ class Local:
     def notify(self, method: str, params: Mapping[str, object]) -> None:
         pass
 
-    def serialize(self, value: object, source: str = "", keyed: bool = False, shown: bool = False) -> dict[str, Any]:
+    def serialize(self, value: object, source: str = "", keyed: bool = False, shown: bool = False, canonical: bool = False) -> dict[str, Any]:
         return {"value": value, "key": "", "references": []}
 
     def log(self, level: int, template: str | None, values: Mapping[str, object]) -> None:

@@ -26,7 +26,7 @@ def _modules() -> None:
     import importlib.util  # noqa: F401  # for the lines of a traceback, as is tokenize
     import tokenize  # noqa: F401
 
-    from coflux import _again, _batch, _conversion, _failures, _fragments, _mapping, _paths, _streams, _traceback, _turns, _versions  # noqa: F401
+    from coflux import _again, _batch, _canonical, _conversion, _failures, _fragments, _mapping, _paths, _streams, _traceback, _turns, _versions  # noqa: F401
 
 
 def apart(imports: Callable[[], T]) -> T:

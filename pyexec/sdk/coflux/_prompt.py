@@ -76,8 +76,11 @@ class Prompt(Generic[T]):
     def submit(self, **placeholders: object) -> Input[T]:
         """Asks, and returns a handle at once. Equal questions in one run are asked once, unless reuse_answer is False."""
         context = _context.current()
-        values = {name: context.serialize(value, keyed=True, shown=True) for name, value in placeholders.items()}
+        values = {name: context.serialize(value, keyed=True, shown=True, canonical=True) for name, value in placeholders.items()}
         params: dict[str, object] = {"template": self._template, "key": self._key or self._default_key({name: _content(value) for name, value in values.items()})}
+        if self._key is None and any("canonical" in value for value in values.values()):
+            contents = {name: {"canonical": value["canonical"]} if "canonical" in value else _content(value) for name, value in values.items()}
+            params["alias" if self._reuse_answer else "key"] = self._default_key(contents)
         if not self._reuse_answer:
             params["unshared"] = True
         # Without values, the key is the same in all formats. Outside of runs, values are not encoded, and no question was asked before.

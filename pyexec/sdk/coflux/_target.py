@@ -124,7 +124,8 @@ class Target(Generic[P, T, C]):
             raise TypeError(problem)
         given = f"{self.name}() was given"
         packed = self.parameters.pack(self.name, args, kwargs)
-        return self._send(context, [context.serialize(value, given, keyed=True) for value in packed], **more)
+        canonical = self._is_matched(context)
+        return self._send(context, [context.serialize(value, given, keyed=True, canonical=canonical) for value in packed], **more)
 
     def _submit_batch(self, calls: list[tuple[Any, ...]], settings: dict[str, object]) -> Execution[Any]:
         """Starts a step that makes several calls, one after the other: see _batch. For map() alone."""
@@ -133,8 +134,13 @@ class Target(Generic[P, T, C]):
             packed: list[Any] = [value for value, in calls]
         else:
             packed = [self.parameters.pack(self.name, args, {}) for args in calls]
-        given = context.serialize(packed, f"{self.name}() was given", keyed=True)
+        given = context.serialize(packed, f"{self.name}() was given", keyed=True, canonical=self._is_matched(context))
         return self._send(context, [given, context.serialize(settings)], items=len(calls))
+
+    def _is_matched(self, context: _context.Context) -> bool:
+        """Whether the engine may compare the call with others. A workflow may be registered with a cache."""
+        options = self.options
+        return bool(context.durable_run or context.memo or options.cache or options.memo or options.defer or self.kind == "workflow")
 
     def _send(self, context: _context.Context, arguments: list[dict[str, object]], **more: object) -> Execution[Any]:
         params: dict[str, object] = {"module": self.module, "target": self.name, "type": self.kind, "arguments": arguments, **more}

@@ -1,0 +1,91 @@
+"""Stable names, for use in keys, of the directories that the engine creates for an execution."""
+
+from __future__ import annotations
+
+import os
+
+from coflux import _json
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import TypeAlias
+
+    # The asset id, the path, and a function that reports whether the file is unmodified.
+    ReceivedFile: TypeAlias = tuple[str, str, Callable[[], bool]]
+
+# The directory of a received File is named FILE_PREFIX followed by _RANDOM random characters.
+FILE_PREFIX, _RANDOM = "coflux-file-", 8
+
+# What may follow a path in a sentence, a command line or a repr.
+_AFTER_PATH = " \t\r\n\"'`,;:)]}>"
+
+
+class EnginePaths:
+    """The directories of one execution. They have other names in each attempt and on each node."""
+
+    def __init__(self, **directories: str | None) -> None:
+        self._directories = directories
+        self._files: dict[str, ReceivedFile] = {}  # by the random part of the directory name
+        self._roots: list[tuple[str, str]] | None = None
+        self._needles: list[bytes] = []
+
+    def add_file(self, path: str, asset_id: str, unmodified: Callable[[], bool]) -> None:
+        """Registers a received File."""
+        self._files[os.path.dirname(path)[-_RANDOM:]] = asset_id, path, unmodified
+
+    def occur_in(self, data: bytes) -> bool:
+        """Reports whether JSON or UTF-8 text may contain one of the directories."""
+        self._resolve()
+        for needle in self._needles:
+            if needle in data:
+                return True
+        return False
+
+    def replace(self, text: str) -> tuple[str, bool]:
+        """Returns the text with a placeholder for each directory, and whether the result is local.
+
+        A local result has a meaning only within the step: another step's working directory has
+        other files. The path of an unmodified File is not local, because the placeholder is
+        derived from its content and name.
+        """
+        text, local = text.replace("\0", "\0\0"), False  # no text can imitate a placeholder
+        if FILE_PREFIX in text:
+            text, local = self._replace_files(text)
+        for root, name in self._resolve():
+            first, *pieces = text.split(root)
+            for piece in pieces:
+                other = piece[:1].isalnum() or piece[:1] in ("-", "_")  # x1 is a prefix of x12
+                first += (root if other else f"\0<{name}>") + piece
+                local = local or not other
+            text = first
+        return text, local
+
+    def _replace_files(self, text: str) -> tuple[str, bool]:
+        done, *pieces = text.split(FILE_PREFIX)
+        local = False
+        for piece in pieces:
+            known, rest = self._files.get(piece[:_RANDOM]), piece[_RANDOM:]
+            if known is None:
+                done += FILE_PREFIX + piece
+                continue
+            asset_id, path, unmodified = known
+            parent, name = os.path.dirname(os.path.dirname(path)), os.sep + os.path.basename(path)
+            for prefix in (os.path.realpath(parent) + os.sep, parent + os.sep):
+                if done.endswith(prefix):
+                    done = done[: -len(prefix)] + "\0<files>"
+                    break
+            done += f"\0<{asset_id}>{rest}"
+            is_file = rest.startswith(name) and rest[len(name) :].removeprefix(".")[:1] in _AFTER_PATH
+            local = local or not (is_file and unmodified())
+        return done, local
+
+    def _resolve(self) -> list[tuple[str, str]]:
+        """Returns each spelling of each directory with its name, the longest first."""
+        if self._roots is None:
+            names = {each: name for name, path in self._directories.items() if path for each in (path, os.path.realpath(path))}
+            texts = [FILE_PREFIX, *names]
+            self._needles = [*{needle for text in texts for needle in (os.fsencode(text), _json.dumps(text)[1:-1])}]
+            self._roots = sorted(names.items(), key=lambda pair: -len(pair[0]))
+        return self._roots

@@ -1,0 +1,112 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// A value may have two keys. The ordinary one can differ between processes, but every version
+// computes it. The canonical one is stable, but older agents do not send it and older leaders
+// ignore it. So steps and inputs are stored under their ordinary keys, where any version finds
+// them, and the canonical key is an alias.
+
+func hasCanonical(v state.Value) bool { return v.Canonical != "" }
+
+// canonical returns values that argumentsKey identifies by their canonical keys. Local keys count
+// only if local is set.
+func canonical(values []state.Value, local bool) []state.Value {
+	if !slices.ContainsFunc(values, hasCanonical) {
+		return values
+	}
+	values = slices.Clone(values)
+	for i, v := range values {
+		if hasCanonical(v) && (local || !v.Local) {
+			values[i] = state.Value{Key: "canonical " + v.Canonical}
+		}
+	}
+	return values
+}
+
+// CanonicalCallKey is like CallKey, by the canonical keys of the arguments. It is "" if they have
+// none, and never equals a CallKey.
+func CanonicalCallKey(r *SubmitStep) string {
+	if !slices.ContainsFunc(r.Arguments, hasCanonical) {
+		return ""
+	}
+	return argumentsKey(r.Module+":"+r.Target, "", Params{All: true}, canonical(r.Arguments, true))
+}
+
+// stepScope is shared by the attempts of one step within one recurrence.
+func stepScope(e *state.Execution) string { return fmt.Sprintf("step %d %d", e.Step, e.Lap) }
+
+// resolveAlias returns the memo key under which a call is found and stored, given its ordinary
+// one, and its alias. The key is that of an earlier step with the same alias, if there is one.
+func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *SubmitStep, key string) (_, alias string) {
+	if key == "" {
+		return "", ""
+	}
+	own := run.Durable && r.Memo == nil // the key is a durableKey
+	arguments := r.Arguments
+	if r.Memo != nil && !r.Memo.All {
+		arguments = selected(arguments, r.Memo.Indexes)
+	}
+	if !slices.ContainsFunc(arguments, hasCanonical) {
+		return key, ""
+	}
+	// A call with same_node=True works on the caller's files, and a new attempt has new directories.
+	usesFiles := r.SameNode && !r.Once
+	local := slices.ContainsFunc(arguments, func(v state.Value) bool { return v.Local })
+	if local && (!run.Durable || usesFiles) {
+		return key, ""
+	}
+	scope, ordinal := "", 0
+	switch {
+	case own:
+		scope, ordinal, arguments = "durable "+stepScope(parent), r.CanonicalEqual, d.byWriters(parent, arguments)
+	case local:
+		scope = stepScope(parent)
+	}
+	if usesFiles {
+		scope += " " + d.homeOf(parent)
+	}
+	content := argumentsKey(r.Module+":"+r.Target, scope, Params{All: true}, canonical(arguments, true)) + "#"
+	alias = content + strconv.Itoa(ordinal)
+	if s := d.StepByAlias(run.ID, alias); s != nil {
+		return s.MemoKey, alias
+	}
+	if s := d.AliasedStep(run.ID, key); s != nil && strings.HasPrefix(s.Alias, content) {
+		// Another one of several equal calls had this ordinary key in an earlier attempt.
+		if usesFiles {
+			return alias + " " + d.homeOf(parent), alias
+		}
+		return alias, alias
+	}
+	return key, alias
+}
+
+// selected returns the arguments at the indexes, with a marker for each absent one.
+func selected(arguments []state.Value, indexes []int) []state.Value {
+	out := make([]state.Value, len(indexes))
+	for n, i := range indexes {
+		out[n].Key = "absent"
+		if i < len(arguments) {
+			out[n] = arguments[i]
+		}
+	}
+	return out
+}
+
+// inputAlias returns the alias of a question, or "" if it has none.
+func (d *decision) inputAlias(by *state.Execution, r *SubmitInput) string {
+	switch {
+	case r.Alias == "" || !slices.ContainsFunc(r.Placeholders, func(p state.Placeholder) bool { return p.Value.Local }):
+		return r.Alias
+	case d.Run(by.Run).Durable:
+		return r.Alias + " " + stepScope(by)
+	}
+	return ""
+}

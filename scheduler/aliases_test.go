@@ -1,0 +1,134 @@
+package scheduler
+
+import (
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// keyed is a value with an ordinary key and a canonical one, which is "" from an older agent.
+func keyed(ordinary, canonical string) state.Value {
+	return state.Value{Data: []byte("1"), Key: ordinary, Canonical: canonical}
+}
+
+func localPath(ordinary string) state.Value {
+	v := keyed(ordinary, "cwd")
+	v.Local = true
+	return v
+}
+
+// callEach makes a call with each value and counts equal ones as an agent does. It returns the
+// numbers of the steps that answer.
+func (r *rig) callEach(parent string, change func(*SubmitStep), values ...state.Value) (steps string) {
+	r.Helper()
+	counts := map[string]int{}
+	for i, v := range values {
+		c := call("S1", parent, int64(i+1))
+		c.Arguments = []state.Value{v}
+		if change != nil {
+			change(c)
+		}
+		c.Equal = counts[CallKey(c)]
+		counts[CallKey(c)]++
+		if key := CanonicalCallKey(c); key != "" {
+			c.CanonicalEqual = counts[key]
+			counts[key]++
+		}
+		steps += string(rune('0' + r.execution(r.ok(c).ExecutionID).Step))
+	}
+	return steps
+}
+
+func TestLaterAttemptsFindCallsByEitherKey(t *testing.T) {
+	t.Parallel()
+	type values = []state.Value
+	memo := func(c *SubmitStep) { c.Memo = &Memo{Params: Params{Indexes: []int{0, 3}}} }
+	sameNode := func(c *SubmitStep) { c.SameNode = true }
+	a, b, c := keyed("a", "X"), keyed("b", "X"), keyed("c", "X")
+	oldA, oldB := keyed("a", ""), keyed("b", "")
+	for _, tt := range []struct {
+		name          string
+		durable       bool
+		change        func(*SubmitStep)
+		first, second values
+		want          string
+	}{
+		{"other ordinary keys", true, nil, values{a, a}, values{b, c, b}, "23 234"},
+		{"another value", true, nil, values{a}, values{keyed("b", "Y")}, "2 3"},
+		{"ordinary keys in another order", true, nil, values{a, b}, values{b, a}, "23 23"},
+		{"a new call has the ordinary key of an earlier one", true, nil, values{a}, values{b, a}, "2 23"},
+		{"after an upgrade", true, nil, values{oldA, oldB, oldA}, values{a, b, a, a}, "234 2345"},
+		{"on an older node", true, nil, values{a, b, a}, values{oldA, oldB, oldA}, "234 234"},
+		{"another canonical key for the same bytes", true, nil, values{a}, values{keyed("a", "Y")}, "2 2"},
+		{"a local path", true, nil, values{localPath("a")}, values{localPath("b")}, "2 2"},
+		{"a local path with same_node", true, sameNode, values{localPath("a")}, values{localPath("b")}, "2 3"},
+		{"same_node", true, sameNode, values{a}, values{b}, "2 2"},
+		{"memo", false, memo, values{a, b}, values{c, oldA}, "22 22"},
+		{"memo after an upgrade", false, memo, values{oldA}, values{a}, "2 2"},
+		{"memo with a local path", false, memo, values{localPath("a")}, values{localPath("b")}, "2 3"},
+		{"durable memo with a local path", true, memo, values{localPath("a")}, values{localPath("b")}, "2 2"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			root := r.durable(func(q *SubmitRun) { q.Durable = tt.durable })
+			got := r.callEach(root, tt.change, tt.first...)
+			r.ok(suspend("S1", root))
+			r.step()
+			if got += " " + r.callEach(next(root, 1), tt.change, tt.second...); got != tt.want {
+				t.Errorf("the calls are answered by the steps %s, want %s", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestTheCacheFindsEntriesByEitherKey(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name          string
+		first, second state.Value
+		hit           bool
+	}{
+		{"canonical key", keyed("a", "X"), keyed("b", "X"), true},
+		{"entry of an older version", keyed("a", ""), keyed("a", "X"), true},
+		{"another value", keyed("a", "X"), keyed("b", "Y"), false},
+		{"local path", localPath("a"), localPath("b"), false},
+	} {
+		r := newRig(t)
+		root := r.running()
+		r.callEach(root, func(c *SubmitStep) { c.Cache = &state.Cache{All: true} }, tt.first, tt.second)
+		if hit := r.execution(r.execution(root).Run+":3:1").Result != nil; hit != tt.hit {
+			t.Errorf("%s: hit is %t", tt.name, hit)
+		}
+		r.schema(state.Baseline)
+	}
+}
+
+func TestQuestionsAreFoundByTheirAlias(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name          string
+		durable       bool
+		first, second state.Value
+		same          bool
+	}{
+		{"canonical key", false, keyed("a", "X"), keyed("b", "X"), true},
+		{"after an upgrade", false, keyed("a", ""), keyed("a", "X"), true},
+		{"local path", false, localPath("a"), localPath("b"), false},
+		{"local path in a durable run", true, localPath("a"), localPath("b"), true},
+	} {
+		r := newRig(t)
+		root := r.durable(func(q *SubmitRun) { q.Durable = tt.durable })
+		ask := func(number int64, key, alias string, v state.Value) string {
+			q := question("S1", root, number, key)
+			q.Alias, q.Placeholders[0].Value = alias, v
+			return r.ok(q).InputID
+		}
+		if same := ask(1, tt.first.Key, tt.first.Canonical, tt.first) == ask(2, tt.second.Key, tt.second.Canonical, tt.second); same != tt.same {
+			t.Errorf("%s: same question is %t", tt.name, same)
+		}
+		if ask(3, "own", "", tt.first) != ask(4, "own", "", tt.second) {
+			t.Errorf("%s: with_key asks twice", tt.name)
+		}
+	}
+}
