@@ -1,0 +1,230 @@
+package e2e
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+)
+
+// generated is a random durable workflow, and what the oracle knows about it.
+type generated struct {
+	seed      int
+	strict    bool
+	catches   bool // it continues after a step that has failed
+	want      block
+	sites     map[string]site
+	functions []*strings.Builder
+
+	rand       *rand.Rand
+	statements int // so far
+}
+
+// site is a place at which a fault can be injected: a point between two statements, or the start
+// of the task effect.
+type site struct {
+	visits  int  // in an uninterrupted run, at most
+	call    bool // it is in the task effect
+	nested  bool // it is not in the process of the outermost workflow
+	batched bool // its process may hold finished items of a map, which a loss may repeat
+	busy    bool // other tasks may be finishing, which the loss of their node may repeat
+}
+
+const (
+	maxDepth      = 3
+	maxStatements = 7 // a block has at least one, so a program may have a few more
+)
+
+// generate returns the program of a seed. Consecutive seeds start with consecutive constructs, so
+// len(constructs) seeds cover them all.
+func generate(seed int) *generated {
+	first, round := seed%len(constructs), seed/len(constructs)
+	g := &generated{seed: seed, strict: (first+round)%2 == 0 && !againstBaseline(), sites: map[string]site{}, rand: rand.New(rand.NewPCG(uint64(seed), 0))}
+	root := scope{generated: g, want: &g.want, times: 1, visits: 1}
+	s := root.function("main", g.workflowDecorator(), constructs[first].needs&inAsync != 0 || g.chance(3))
+	s.emit(`note_process(ledger, "attempt", "main")`)
+	s.statement(constructs[first])
+	s.body(2)
+	s.emit(`return "main"`)
+	return g
+}
+
+func (g *generated) module() string { return fmt.Sprintf("program%d", g.seed) }
+
+func (g *generated) source() string {
+	text := `import asyncio
+
+import coflux
+from coflux import Checkpoint, Prompt, select, suspend, suspense, task, workflow
+from world import *
+`
+	for _, f := range g.functions {
+		text += "\n\n" + f.String()
+	}
+	return text
+}
+
+func (g *generated) workflowDecorator() string {
+	if g.strict {
+		return "@workflow(durable=True, strict=True)"
+	}
+	return "@workflow(durable=True)"
+}
+
+// chance returns true once in n calls.
+func (g *generated) chance(n int) bool { return g.rand.IntN(n) == 0 }
+
+func (g *generated) oneOf(choices ...string) string { return choices[g.rand.IntN(len(choices))] }
+
+// property is something that holds at a place of a program.
+type property int
+
+const (
+	inAsync    property = 1 << iota // in an async function
+	onlyOnce                        // a run gets here at most once
+	sequential                      // the function gets here at most once, and runs no other coroutine
+	nestable                        // not at the max depth
+	current                         // the build under test is newer than 9a33083f
+)
+
+// scope is the place at which the generator writes. Methods return changed copies for inner blocks.
+type scope struct {
+	*generated
+	out    *strings.Builder
+	indent string
+	id     string // of the statement; it replaces $ in source and names
+	want   *block
+	times  int // passes through this place for each pass through want
+	visits int // passes through this place in a run
+	depth  int
+
+	async, nested, busy, interleaved bool
+}
+
+func (s scope) has(p property) bool {
+	holds := map[property]bool{inAsync: s.async, onlyOnce: s.visits == 1, sequential: !s.interleaved, nestable: s.depth < maxDepth, current: !againstBaseline()}
+	for one, ok := range holds {
+		if p&one != 0 && !ok {
+			return false
+		}
+	}
+	return true
+}
+
+func (s scope) expand(text string) string { return strings.ReplaceAll(text, "$", s.id) }
+
+// emit writes lines of Python.
+func (s scope) emit(format string, args ...any) {
+	for line := range strings.SplitSeq(s.expand(fmt.Sprintf(format, args...)), "\n") {
+		s.out.WriteString(s.indent + line + "\n")
+	}
+}
+
+// open writes the header of a compound statement, and returns the scope of its block.
+func (s scope) open(format string, args ...any) scope {
+	s.emit(format, args...)
+	s.indent += "    "
+	return s
+}
+
+// loop is open for a block that runs several times.
+func (s scope) loop(turns int, format string, args ...any) scope {
+	s.times, s.visits, s.interleaved = s.times*turns, s.visits*turns, true
+	return s.open(format, args...)
+}
+
+// function starts a function at the top level of the module.
+func (s scope) function(name, decorator string, async bool) scope {
+	s.nested, s.out, s.indent, s.async, s.interleaved = s.out != nil, &strings.Builder{}, "", async, false
+	s.functions = append(s.functions, s.out)
+	if async {
+		return s.open("%s\nasync def %s(ledger):", decorator, name)
+	}
+	return s.open("%s\ndef %s(ledger):", decorator, name)
+}
+
+// result returns the expression that waits for a handle.
+func (s scope) result(handle string) string {
+	if s.async {
+		return "await " + handle
+	}
+	return handle + ".result()"
+}
+
+// call returns the expression that calls a task and waits for it.
+func (s scope) call(target string, args ...string) string {
+	list := "(" + strings.Join(append([]string{"ledger"}, args...), ", ") + ")"
+	if s.async {
+		return s.result(target + ".submit" + list)
+	}
+	return target + list
+}
+
+// expect tells the oracle that each pass has the effect at least and at most so often.
+func (s scope) expect(name string, atLeast, atMost int) {
+	s.want.effects = append(s.want.effects, expectedEffect{s.expand(name), atLeast * s.times, atMost * s.times})
+}
+
+func (s scope) addSite(name string, at site) {
+	name = s.expand(name)
+	at.visits = s.sites[name].visits + s.visits
+	at.nested, at.busy = at.call || s.nested, at.busy || s.busy || s.sites[name].busy
+	s.sites[name] = at
+}
+
+// point writes a place for faults.
+func (s scope) point() {
+	name := fmt.Sprintf("p%d", len(s.sites))
+	s.addSite(name, site{})
+	s.emit(`point(ledger, %q)`, name)
+}
+
+// effect writes a call of the task effect, and a point after it.
+func (s scope) effect(name string, args ...string) {
+	s.expect(name, 1, 1)
+	s.addSite(name, site{call: true})
+	s.emit(`assert %s == %q`, s.call("effect", append([]string{`"` + name + `"`}, args...)...), name)
+	s.point()
+}
+
+// decide returns a function that writes the branches of a new decision.
+func (s scope) decide() func(header, name string) scope {
+	d := decision{s.times, map[string]*block{}}
+	s.want.decisions = append(s.want.decisions, d)
+	return func(header, name string) scope {
+		b := s.open("%s", header)
+		b.want, b.times = &block{}, 1
+		d.branches[s.expand(name)] = b.want
+		b.point()
+		b.effect(name)
+		b.maybeBody()
+		return b
+	}
+}
+
+func (s scope) statement(c construct) {
+	s.statements++
+	s.id = fmt.Sprintf("s%d", s.statements)
+	if !s.has(c.needs) { // the baseline lacks it
+		c = constructs[0]
+	}
+	s.emit("# %s", c.name)
+	c.write(s)
+}
+
+// body writes up to n random statements, and at least one.
+func (s scope) body(n int) {
+	s.depth++
+	for i := 0; i == 0 || i < n && s.statements < maxStatements; i++ {
+		possible := slices.DeleteFunc(slices.Clone(constructs), func(c construct) bool {
+			return !s.has(c.needs) || c.needs&nestable != 0 && s.statements >= maxStatements
+		})
+		s.statement(possible[s.rand.IntN(len(possible))])
+	}
+}
+
+func (s scope) maybeBody() {
+	if s.has(nestable) && s.statements < maxStatements && s.chance(3) {
+		s.body(1)
+	}
+}

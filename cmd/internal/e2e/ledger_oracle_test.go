@@ -1,0 +1,101 @@
+package e2e
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+)
+
+// ledger is the path of the file in which a generated program notes what it does. See
+// testdata/ledger/world.py.
+type ledger string
+
+// note appends a line.
+func (l ledger) note(words ...any) error {
+	file, err := os.OpenFile(string(l), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_, err = fmt.Fprintln(file, words...)
+	return err
+}
+
+func (l ledger) text() string {
+	text, _ := os.ReadFile(string(l))
+	return string(text)
+}
+
+// find returns the lines of a kind, as words and without the kind.
+func (l ledger) find(kind string) (lines [][]string) {
+	for line := range strings.Lines(l.text()) {
+		if words := strings.Fields(line); len(words) > 1 && words[0] == kind {
+			lines = append(lines, words[1:])
+		}
+	}
+	return lines
+}
+
+// count returns how many lines of a kind each name has.
+func (l ledger) count(kind string) map[string]int {
+	counts := map[string]int{}
+	for _, line := range l.find(kind) {
+		counts[line[0]]++
+	}
+	return counts
+}
+
+// block is what one uninterrupted pass through a part of a program adds to the ledger.
+type block struct {
+	effects   []expectedEffect
+	decisions []decision
+}
+
+type expectedEffect struct {
+	name     string
+	min, max int
+}
+
+// decision is a place at which a program takes exactly one branch, each time that it gets there.
+type decision struct {
+	times    int
+	branches map[string]*block // by the effect with which the branch starts
+}
+
+// violations returns the reasons why no uninterrupted run of b can have these effects.
+func (b *block) violations(effects map[string]int) []string {
+	allowed := map[string]expectedEffect{}
+	found := b.allow(1, effects, allowed)
+	for _, name := range slices.Sorted(maps.Keys(allowed)) {
+		switch want, got := allowed[name], effects[name]; {
+		case got < want.min:
+			found = append(found, fmt.Sprintf("%s is missing: it happened %d times, want %d", name, got, want.min))
+		case got > want.max:
+			found = append(found, fmt.Sprintf("%s is repeated: it happened %d times, want %d", name, got, want.max))
+		}
+	}
+	return found
+}
+
+// allow adds the effects of some passes through b to allowed. It follows the branches that the
+// ledger shows, and returns the decisions that were taken too often or too rarely.
+func (b *block) allow(passes int, effects map[string]int, allowed map[string]expectedEffect) (found []string) {
+	for _, e := range b.effects {
+		sum := allowed[e.name]
+		allowed[e.name] = expectedEffect{e.name, sum.min + passes*e.min, sum.max + passes*e.max}
+	}
+	for _, d := range b.decisions {
+		taken, total := map[string]int{}, 0
+		for first, branch := range d.branches {
+			taken[first] = effects[first]
+			total += effects[first]
+			found = append(found, branch.allow(effects[first], effects, allowed)...)
+		}
+		if total != passes*d.times {
+			found = append(found, fmt.Sprintf("a decision took the branches %v, want %d in total", taken, passes*d.times))
+		}
+	}
+	return found
+}

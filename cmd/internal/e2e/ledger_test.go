@@ -1,0 +1,343 @@
+package e2e
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// These tests check that an interrupted durable workflow has the effects of some uninterrupted run.
+// They generate programs, interrupt each of them at each step, and compare the ledger in which the
+// tasks note their effects with what the program allows.
+//
+//	COFLUX_LEDGER_SEEDS=100-199  runs the programs of other seeds, or of one
+//	COFLUX_LEDGER_BASELINE=DIR   runs coflux and coflux-node from DIR, and only what 9a33083f offers
+
+//go:embed testdata/ledger/world.py
+var world string
+
+func againstBaseline() bool { return os.Getenv("COFLUX_LEDGER_BASELINE") != "" }
+
+// ledgerSeeds returns the seeds in COFLUX_LEDGER_SEEDS, or else one for each construct.
+func ledgerSeeds(t *testing.T) (seeds []int) {
+	t.Helper()
+	text := cmp.Or(os.Getenv("COFLUX_LEDGER_SEEDS"), fmt.Sprint("0-", len(constructs)-1))
+	from, to, _ := strings.Cut(text, "-")
+	first, err1 := strconv.Atoi(from)
+	last, err2 := strconv.Atoi(cmp.Or(to, from))
+	if err1 != nil || err2 != nil || last < first {
+		t.Fatalf("COFLUX_LEDGER_SEEDS is %q, want a seed or a range such as 100-199", text)
+	}
+	for seed := first; seed <= last; seed++ {
+		seeds = append(seeds, seed)
+	}
+	return seeds
+}
+
+// fault is what happens to a run when it gets to a site for the nth time.
+type fault struct {
+	kind, site string
+	visit      int
+}
+
+func (f fault) String() string { return fmt.Sprintf("%s@%s#%d", f.kind, f.site, f.visit) }
+
+var noFault = fault{"none", "-", 0}
+
+// faults returns a fault for each visit of a site in the ledger of an uninterrupted run. The visits
+// take turns among the kinds that fit them, and those without one are left out.
+func (g *generated) faults(uninterrupted ledger, kinds func(site) []string) (all []fault) {
+	visits := uninterrupted.count("visit")
+	for _, name := range slices.Sorted(maps.Keys(visits)) {
+		at := g.sites[name]
+		for visit := range min(visits[name], at.visits) {
+			if fit := kinds(at); len(fit) > 0 {
+				all = append(all, fault{fit[(g.seed+len(all))%len(fit)], name, visit + 1})
+			}
+		}
+	}
+	return all
+}
+
+// crashes returns the kinds of faults that kill a process.
+func (g *generated) crashes(at site) []string {
+	switch {
+	case at.batched:
+		return []string{"kill-workflow"}
+	case at.call:
+		return []string{"kill-workflow", "kill-workflow", "kill"}
+	case at.nested:
+		return []string{"kill", "kill-twice", "kill", "kill-workflow"}
+	}
+	return []string{"kill", "kill", "kill-twice"}
+}
+
+// recoveries returns the commands that must continue a run after an uncaught failure.
+func (g *generated) recoveries(at site) []string {
+	switch {
+	case !at.call, g.catches && againstBaseline():
+		return nil
+	case !g.catches || g.strict:
+		return []string{"rerun", "repair", "fix"}
+	}
+	return []string{"keep-failures"} // the others run caught failures again, as documented
+}
+
+// TestLedger kills processes and injects failures on one node.
+func TestLedger(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	var combinations atomic.Int64
+	t.Cleanup(func() { t.Logf("%d combinations of a program and a fault", combinations.Load()) })
+	for _, seed := range ledgerSeeds(t) {
+		t.Run(strconv.Itoa(seed), func(t *testing.T) {
+			t.Parallel()
+			g := generate(seed)
+			m := startLedgerMesh(t, 1, g)
+			reference := m.startTrial(t, g, noFault)
+			if reference.check(t); t.Failed() {
+				return
+			}
+			for _, f := range append(g.faults(reference.ledger, g.crashes), g.faults(reference.ledger, g.recoveries)...) {
+				t.Run(f.String(), func(t *testing.T) {
+					r := m.startTrial(t, g, f)
+					r.recover(t)
+					r.check(t)
+					if len(r.ledger.find("interrupted")) > 0 { // a race may have led it past the site
+						combinations.Add(1)
+					}
+				})
+			}
+		})
+	}
+}
+
+// TestLedgerOnThreeNodes parks many runs at their sites, and kills or drains a node under them.
+func TestLedgerOnThreeNodes(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	var all []*generated
+	for _, seed := range ledgerSeeds(t) {
+		all = append(all, generate(seed))
+	}
+	for group := range slices.Chunk(all, len(constructs)) {
+		t.Run(fmt.Sprint(group[0].seed, "-", group[len(group)-1].seed), func(t *testing.T) {
+			m := startLedgerMesh(t, 3, group...)
+			references := map[*generated]*trial{}
+			for _, g := range group {
+				references[g] = m.startTrial(t, g, noFault)
+			}
+			for _, g := range group {
+				references[g].check(t)
+			}
+			for _, kind := range []string{"kill-node", "drain"} {
+				var trials []*trial
+				for _, g := range group {
+					faults := g.faults(references[g].ledger, func(at site) []string {
+						if at.busy {
+							return nil
+						}
+						return []string{kind}
+					})
+					if len(faults) > 0 {
+						trials = append(trials, m.startTrial(t, g, faults[g.rand.IntN(len(faults))]))
+					}
+				}
+				m.interruptNode(t, kind, trials)
+				for _, r := range trials {
+					r.check(t)
+				}
+			}
+		})
+	}
+}
+
+// interruptNode waits until the runs are parked, and restarts the node that has most of them.
+func (m *mesh) interruptNode(t *testing.T, kind string, trials []*trial) {
+	parked := map[string]int{}
+	for _, r := range trials {
+		await(t, patience, func() string {
+			if lines := r.ledger.find("parked"); len(lines) > 0 {
+				parked[lines[0][3]]++
+			} else if got, _ := m.nodes[0].client.AwaitRun(t.Context(), m.workspace, r.run, time.Millisecond); !got.Done {
+				return r.report("it has neither parked nor finished")
+			}
+			return ""
+		})
+	}
+	victim := slices.MaxFunc(m.nodes, func(a, b *node) int { return parked[a.id] - parked[b.id] })
+	t.Logf("%s: %d runs, of which %d are parked on %s", kind, len(trials), parked[victim.id], victim.name)
+	if kind == "drain" {
+		victim.stopped()
+	} else {
+		victim.killed()
+	}
+	await(t, patience, func() string { // they end a moment after their node, and must not continue
+		if pids := bodies(victim.id); len(pids) > 0 {
+			return fmt.Sprintf("the processes %v have outlived their node", pids)
+		}
+		return ""
+	})
+	for _, r := range trials {
+		r.note(t, "interrupted", r.fault.site)
+	}
+	victim.start()
+	m.ready()
+}
+
+// startLedgerMesh starts nodes that serve the programs, and answers their questions.
+func startLedgerMesh(t *testing.T, nodes int, all ...*generated) *mesh {
+	t.Helper()
+	m := newMesh(t)
+	if againstBaseline() {
+		m.program = filepath.Join(os.Getenv("COFLUX_LEDGER_BASELINE"), "coflux-node")
+	}
+	m.write("world.py", world)
+	args := []string{"--concurrency", "200"} // racers and parked tasks keep their slots
+	asks := false
+	for _, g := range all {
+		m.write(g.module()+".py", g.source())
+		args = append(args, "--repo", g.module())
+		asks = asks || strings.Contains(g.source(), "Prompt(")
+	}
+	for range nodes {
+		m.add(args...)
+	}
+	m.ready()
+	if asks {
+		done := make(chan struct{})
+		t.Cleanup(func() { <-done })
+		go func() {
+			defer close(done)
+			answerPrompts(t.Context(), m.nodes[0].client, m.workspace)
+		}()
+	}
+	return m
+}
+
+// answerPrompts says yes before the interruption of a run, and no after it. A question is the path
+// of the ledger and the name of an effect. Requests that fail are repeated by the next poll.
+func answerPrompts(ctx context.Context, c *client.Client, workspace string) {
+	noted := map[string]bool{}
+	for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+		open, _ := c.Inputs(ctx, workspace)
+		for id := range open.Value {
+			input, err := c.Input(ctx, id)
+			if err != nil {
+				continue
+			}
+			path, name, _ := strings.Cut(input.Value.Template, " ")
+			if l := ledger(path); noted[id] || l.note("effect", name, id) == nil {
+				noted[id] = true
+				_ = c.RespondInput(ctx, id, json.RawMessage(strconv.FormatBool(len(l.find("interrupted")) == 0)))
+			}
+		}
+	}
+}
+
+// trial is a run of a program with a fault.
+type trial struct {
+	m       *mesh
+	program *generated
+	fault   fault
+	ledger  ledger
+	run     string
+	repeat  string // the command that repeats it
+}
+
+func (m *mesh) startTrial(t *testing.T, g *generated, f fault) *trial {
+	t.Helper()
+	r := &trial{m: m, program: g, fault: f, ledger: ledger(filepath.Join(m.dir, fmt.Sprintf("ledger-%d-%s", g.seed, f)))}
+	seeds := strings.Split(t.Name(), "/")[1]
+	r.repeat = fmt.Sprintf("COFLUX_SLOW=1 COFLUX_LEDGER_SEEDS=%s go test ./cmd/internal/e2e -run '^%s$'", seeds, strings.Replace(t.Name(), "/", "$/", 1))
+	r.note(t, "fault", f.kind, f.site, f.visit)
+	submitted, err := m.nodes[0].client.Submit(t.Context(), client.SubmitRequest{WorkspaceID: m.workspace, Module: g.module(), Target: "main", Arguments: arguments(r.ledger)})
+	if err != nil {
+		t.Fatal(r.report(err.Error()))
+	}
+	r.run = submitted.RunID
+	return r
+}
+
+func (r *trial) note(t *testing.T, words ...any) {
+	t.Helper()
+	if err := r.ledger.note(words...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (r *trial) report(problems ...string) string {
+	return fmt.Sprintf("seed %d, fault %s, run %s:\n%s\n\nprogram:\n%s\nledger:\n%s\nreplay: %s",
+		r.program.seed, r.fault, r.run, strings.Join(problems, "\n"), r.program.source(), r.ledger.text(), r.repeat)
+}
+
+func (r *trial) result(t *testing.T) *client.Result {
+	t.Helper()
+	result, err := awaitResult(t.Context(), r.m.nodes[0], r.m.workspace, r.run, patience)
+	if err != nil {
+		t.Fatal(r.report("the run does not finish: " + err.Error()))
+	}
+	return result
+}
+
+// recover waits for an injected failure, and continues the run as an operator would.
+func (r *trial) recover(t *testing.T) {
+	t.Helper()
+	commands := map[string][][]string{
+		"rerun":         {{"runs", "rerun", r.run}},
+		"keep-failures": {{"runs", "rerun", r.run, "--keep-failures"}},
+		"repair":        {{"runs", "repair", r.run, "--value", strconv.Quote(r.fault.site)}},
+		"fix":           {{"fix", r.run, "--no-run"}, {"fix", r.run, "--done"}},
+	}[r.fault.kind]
+	if commands == nil || r.result(t).Type != client.ResultError || len(r.ledger.find("interrupted")) == 0 {
+		return
+	}
+	if r.fault.kind == "repair" {
+		r.note(t, "effect", r.fault.site, "by hand")
+	}
+	for i, args := range commands {
+		if i == len(commands)-1 {
+			args = append(args, "--no-wait")
+		}
+		program := "coflux"
+		if againstBaseline() {
+			program, _ = filepath.Rel(bin, filepath.Join(os.Getenv("COFLUX_LEDGER_BASELINE"), program))
+		}
+		if o := exe(t, r.m.code, []string{"COFLUX_HOST=" + r.m.nodes[0].host()}, patience, program, args...); o.status != 0 {
+			t.Fatal(r.report(fmt.Sprintf("coflux %s: %s", strings.Join(args, " "), o)))
+		}
+	}
+}
+
+// check waits for the end of the run, and asks the oracle.
+func (r *trial) check(t *testing.T) {
+	t.Helper()
+	var problems []string
+	if result := r.result(t); result.Type != client.ResultValue || string(result.Value.Data) != `"main"` {
+		problems = append(problems, fmt.Sprintf("the run has ended with %s", result.Raw))
+	}
+	problems = append(problems, r.program.want.violations(r.ledger.count("effect"))...)
+	warnings, err := r.m.nodes[0].client.Logs(t.Context(), client.LogQuery{Run: r.run, Level: 4, Grep: "is not deterministic"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range warnings.Value.Logs {
+		problems = append(problems, "the run has a warning: "+*line.Template)
+	}
+	if len(problems) > 0 {
+		t.Error(r.report(problems...))
+	}
+}

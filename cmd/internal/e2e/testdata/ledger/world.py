@@ -1,0 +1,130 @@
+"""The tasks that the programs of ledger_generator_test.go call, and the faults that hit them.
+
+Each run has a ledger: a file of lines "KIND NAME [DETAIL...]", whose path all functions take as
+their first argument. It is the only state outside of the engine. Its first line is the fault to
+inject. Tasks wait for lines of the ledger, never for a time, so the order of a race does not depend
+on the load of the machine.
+"""
+
+import fcntl
+import os
+import signal
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from coflux import Execution, Streams, task
+
+
+class Declined(Exception):
+    """The failure that programs catch."""
+
+
+class Injected(Exception):
+    """The failure that no program catches."""
+
+
+def find(ledger: str, *words: str) -> list[list[str]]:
+    """Returns the lines that start with the words."""
+    lines = map(str.split, Path(ledger).read_text().splitlines())
+    return [line for line in lines if tuple(line[: len(words)]) == words]
+
+
+def note(ledger: str, kind: str, name: str, *details: object) -> int:
+    """Appends a line, and returns the number of lines of this kind and name."""
+    with open(ledger, "a") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        file.write(" ".join(map(str, (kind, name, *details))) + "\n")
+        file.flush()
+        return len(find(ledger, kind, name))
+
+
+def started(pid: int) -> str:
+    """Returns the start time of a process, which tells it from a later one with the same pid."""
+    return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[19]
+
+
+def note_process(ledger: str, kind: str, name: str) -> None:
+    node = os.environ["COFLUX_BOOT"].partition("/")[0]
+    note(ledger, kind, name, os.getpid(), started(os.getpid()), node)
+
+
+def interrupted(ledger: str) -> bool:
+    return bool(find(ledger, "interrupted"))
+
+
+def point(ledger: str, name: str) -> None:
+    """Injects the fault of the run, if this is its place and its turn."""
+    _, fault, site, turn = find(ledger, "fault")[0]
+    visit = note(ledger, "visit", name)
+    if name != site or not (visit == int(turn) or fault == "kill-twice" and visit == int(turn) + 1):
+        return
+    if fault in ("kill-node", "drain"):
+        note_process(ledger, "parked", name)
+        while not interrupted(ledger):
+            time.sleep(0.05)
+        return
+    note(ledger, "interrupted", name)
+    if fault in ("kill", "kill-twice"):
+        os.kill(os.getpid(), signal.SIGKILL)
+    elif fault == "kill-workflow":
+        _, _, pid, start, _ = find(ledger, "attempt")[-1]
+        try:
+            if started(int(pid)) == start:
+                os.kill(int(pid), signal.SIGKILL)
+        except (FileNotFoundError, ProcessLookupError):
+            pass  # the workflow waits without a process
+    else:
+        raise Injected(name)
+
+
+def fails(ledger: str, name: str) -> bool:
+    """Reports whether an unreliable task fails: only once, and only before the interruption."""
+    return not interrupted(ledger) and note(ledger, "tried", name) == 1
+
+
+@task
+def effect(ledger: str, name: str, *arguments: object) -> str:
+    point(ledger, name)
+    note(ledger, "effect", name, *arguments)
+    return name
+
+
+@task
+def racer(ledger: str, name: str, fast: bool) -> str:
+    """Finishes at once if it is fast, and else when the program releases it.
+
+    The interruption makes fast racers slow, and slow ones fast.
+    """
+    note_process(ledger, "racing", name)
+    while fast == interrupted(ledger) and not find(ledger, "release", name.partition(".")[0]):
+        time.sleep(0.01)
+    note(ledger, "effect", name)
+    return name
+
+
+@task
+def unreliable(ledger: str, name: str) -> str:
+    if name.endswith(".charge") and fails(ledger, name):
+        raise Declined(name)
+    note(ledger, "effect", name)
+    return name
+
+
+@task(timeout=0.3)
+def hanging(ledger: str, name: str) -> None:
+    if fails(ledger, name):
+        signal.pause()
+    note(ledger, "effect", name)
+
+
+@task
+def revoke(ledger: str, name: str, call: Execution[str]) -> None:
+    call.cancel()
+    note(ledger, "effect", name)
+
+
+@task(streams=Streams(buffer=None))
+def numbers(ledger: str, name: str, count: int) -> Iterator[int]:
+    note(ledger, "effect", name)
+    yield from range(count)
