@@ -33,7 +33,7 @@ func init() { // the functions refer to the table
 		{"prompt without reuse", current, scope.repeatedPrompt},
 		{"checkpointed while", sequential, scope.checkpointedWhile},
 		{"checkpointed for", sequential, scope.checkpointedFor},
-		{"loop that suspends", 0, scope.suspendingLoop},
+		{"loop that suspends", nestable, scope.suspendingLoop},
 		{"stream", 0, scope.readStream},
 		{"suspense", nestable, scope.inSuspense},
 		{"now", current, scope.readClock},

@@ -1,0 +1,354 @@
+package e2e
+
+import (
+	_ "embed"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+//go:embed testdata/ledger/options.py
+var optionBodies string
+
+// The options of tasks and workflows, each with a value. $ is unique to the row.
+var (
+	commonOptions = []string{
+		`name="renamed_$"`, `wait=True`, `cache=True`, `retries=1`, `recurrent=True`, `defer=True`, `delay=0.05`, `memo=True`,
+		`requires={"zone": "a"}`, `timeout="10m"`, `concurrency={"$": 1}`, `rate={"$": "100/s"}`, `needs={"seat_$": 1}`,
+		`limits={"files": 500}`, `linger=10`, `lease=30`, `secrets="PASSWORD"`, `reuse_process=True`, `streams=Streams(buffer=1)`,
+	}
+	taskOptions     = []string{`same_node=True`, `restart=False`}
+	workflowOptions = []string{
+		`durable=False`, `priority=7`, `share="office"`, `on=finished("upstream")`, `on_failure="handler"`,
+		`late_after="1h"`, `deadline="1h"`, `every="300d"`, yearly,
+		`timezone="Asia/Tokyo", ` + yearly, `calendar="office", ` + yearly, `free_day="after", calendar="office", ` + yearly,
+		`overlap="queue", ` + yearly, `catch_up="all", ` + yearly, `jitter="1m", ` + yearly,
+	}
+)
+
+const yearly = `schedule="0 3 29 2 *"`
+
+// operations are what can happen to a run. Each function gets runs that have been submitted, and
+// returns when they can finish. testdata/ledger/options.py has the other half.
+var operations = map[string]func(*matrix){
+	"crash-task":     func(*matrix) {},
+	"crash-workflow": func(*matrix) {},
+	"suspend":        func(*matrix) {},
+	"drain": func(x *matrix) {
+		x.parked()
+		first := x.nodes[0]
+		first.serves = true
+		for range 2 {
+			x.add(x.args...).serves = true
+		}
+		x.ready()
+		first.stopped()
+		x.release()
+	},
+	"cancel": func(x *matrix) {
+		x.parked()
+		x.each(func(p *pair) { p.do("runs", "cancel", p.run) })
+		x.each(func(p *pair) {
+			if result := p.result(); result.Type != client.ResultCancelled {
+				p.problem = "after runs cancel: " + string(result.Raw)
+			}
+			p.processEnded()
+		})
+		x.release()
+		x.each(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
+	},
+	"deploy": func(x *matrix) {
+		x.parked()
+		x.write("options.py", strings.Replace(x.source, "VERSION = 1", "VERSION = 2", 1))
+		x.nodes[0].said("", "deploy", x.code)
+		x.release()
+	},
+	"rerun": func(x *matrix) {
+		x.failed()
+		x.release()
+		x.each(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
+	},
+	"repair": func(x *matrix) {
+		x.failed()
+		x.release()
+		x.each(func(p *pair) {
+			p.note("effect", "second", 1)
+			p.do("runs", "repair", p.run, "--value", `"second"`, "--no-wait")
+		})
+	},
+	"fix": func(x *matrix) {
+		x.failed()
+		x.each(func(p *pair) {
+			if o := p.cli("fix", p.run); !strings.Contains(o.stdout+o.stderr, "Injected: second") {
+				p.problem = "fix does not reproduce the failure: " + o.String()
+			}
+		})
+		x.release()
+		x.each(func(p *pair) { p.do("fix", p.run, "--done", "--no-wait") })
+	},
+	"archive": func(x *matrix) {
+		x.failed()
+		x.nodes[0].said("", "history", "set", "--archive-after", "1s")
+		await(x.t, patience, func() string {
+			if got := x.packedRuns(x.nodes[0]); got < len(x.pairs) {
+				return fmt.Sprintf("%d runs are archived, want %d", got, len(x.pairs))
+			}
+			return ""
+		})
+		x.release()
+		x.each(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
+	},
+}
+
+// documented has the pairs that must not simply complete with each effect once, and a pattern for
+// the error or refusal that the documentation promises instead.
+var documented = map[string]string{
+	"crash-task task_restart":         "ExecutionCrashed",
+	"drain task_restart":              "ExecutionAbandoned",
+	"deploy task_recurrent":           `\[third 2\]`, // each round uses the current version
+	"crash-task task_streams":         "ExecutionCrashed",
+	"drain task_streams":              "ExecutionAbandoned",
+	"crash-workflow workflow_streams": "the process ended without a result",
+	"drain workflow_streams":          "abandoned",
+
+	"crash-task workflow_durable":     "ExecutionCrashed",
+	"crash-workflow workflow_durable": "the process ended without a result",
+	"drain workflow_durable":          "(?i)abandoned",
+	"suspend workflow_durable":        "give the task memo=True",
+	"rerun workflow_durable":          firstTwice,
+	"cancel workflow_durable":         firstTwice,
+	"archive workflow_durable":        firstTwice,
+	"repair workflow_durable":         "refused: the workflow is not durable",
+	"fix workflow_durable":            "refused: .* would run again",
+}
+
+const firstTwice = `\[\[first 1\] \[first 1\] \[second 1\] \[third 1\]\]`
+
+// TestOptionsAgainstOperations applies each operation to a run for each option.
+func TestOptionsAgainstOperations(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	for _, operation := range slices.Sorted(maps.Keys(operations)) {
+		t.Run(operation, func(t *testing.T) {
+			t.Parallel()
+			x := startMatrix(t, operation)
+			operations[operation](x)
+			x.each((*pair).check)
+			for _, p := range x.pairs {
+				want := documented[operation+" "+p.name]
+				if want == "" && p.problem != "" || !regexp.MustCompile(want).MatchString(p.problem) {
+					t.Errorf("%s: got %q, want %q\n%s", p.name, p.problem, want, p.ledger.text())
+				}
+			}
+		})
+	}
+}
+
+// TestOptionsAreListed fails if the tables lack an option that the Python reference has.
+func TestOptionsAreListed(t *testing.T) {
+	reference, err := os.ReadFile(filepath.Join(repository(t), "node", "docs", "reference-python.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for kind, own := range map[string][]string{"task": taskOptions, "workflow": workflowOptions} {
+		signature := regexp.MustCompile(`(?s)\n` + kind + `\(\n.*?\n\)`).Find(reference)
+		names := regexp.MustCompile(`\w+=`).FindAllString(string(signature), -1)
+		if len(names) == 0 {
+			t.Errorf("the reference has no signature of %s", kind)
+		}
+		for _, name := range names {
+			if !slices.ContainsFunc(slices.Concat(commonOptions, own), func(option string) bool { return strings.HasPrefix(option, name) }) {
+				t.Errorf("add the %s option %s to the tables in options_test.go", kind, name)
+			}
+		}
+	}
+}
+
+// matrix is a mesh with a run for each option.
+type matrix struct {
+	*mesh
+	args   []string // of its nodes
+	source string
+	pairs  []*pair
+}
+
+// pair is the run in which an option meets an operation.
+type pair struct {
+	x       *matrix
+	name    string // such as task_cache
+	option  string
+	ledger  ledger
+	run     string
+	problem string // the first one
+}
+
+func startMatrix(t *testing.T, operation string) *matrix {
+	x := &matrix{mesh: newMesh(t), args: []string{"--concurrency", "200", "--provides", "zone:a"}, source: optionBodies + "\n\nfrom coflux import Streams, finished, task\n"}
+	for _, option := range slices.Concat(commonOptions, taskOptions) {
+		x.define("task", option)
+	}
+	for _, option := range slices.Concat(commonOptions, workflowOptions) {
+		x.define("workflow", option)
+	}
+	x.write("flows.py", "")
+	x.write("world.py", world)
+	x.write("options.py", x.source)
+	x.write("pyproject.toml", "[tool.coflux]\nname = 'matrix'\nmodules = ['options']\n")
+	x.args = append(x.args, "--path", t.TempDir())
+	n := x.add(x.args...)
+	x.ready()
+	if err := n.client.SetSecret(t.Context(), x.workspace, "PASSWORD", "open sesame"); err != nil {
+		t.Fatal(err)
+	}
+	n.said("", "calendars", "set", "office")
+	n.said("", "deploy", x.code)
+	for _, p := range x.pairs {
+		p.note("operation", operation)
+		p.submit()
+	}
+	for _, p := range x.pairs {
+		p.run, _, _ = strings.Cut(p.await("attempt")[0], ":")
+	}
+	return x
+}
+
+// define adds a task and a durable workflow, of which one has the option.
+func (x *matrix) define(kind, option string) {
+	key, _, _ := strings.Cut(option, "=")
+	p := &pair{x: x, name: kind + "_" + key, option: option}
+	p.ledger = ledger(filepath.Join(x.dir, p.name))
+	ofTask, ofWorkflow, verb := "", "durable=True", "return"
+	switch {
+	case kind == "task":
+		ofTask = option
+	case key == "durable":
+		ofWorkflow = option
+	default:
+		ofWorkflow += ", " + option
+	}
+	if p.name == "task_streams" {
+		verb = "yield"
+	}
+	if key == "needs" {
+		x.args = append(x.args, "--resource", "seat_"+p.name+"=1")
+	}
+	x.source += strings.ReplaceAll(fmt.Sprintf(`
+
+@task(%s)
+def work_$(ledger, name, after):
+    %s work(ledger, name)
+
+
+@workflow(%s)
+def $(ledger=%q):
+    return flow(ledger, work_$)
+`, ofTask, verb, ofWorkflow, p.ledger), "$", p.name)
+	x.pairs = append(x.pairs, p)
+}
+
+// each calls f for the pairs that have no problem yet.
+func (x *matrix) each(f func(*pair)) {
+	for _, p := range x.pairs {
+		if p.problem == "" {
+			f(p)
+		}
+	}
+}
+
+func (x *matrix) parked()  { x.each(func(p *pair) { p.await("parked") }) }
+func (x *matrix) release() { x.each(func(p *pair) { p.note("interrupted", "second") }) }
+
+func (x *matrix) failed() {
+	x.each(func(p *pair) {
+		if result := p.result(); result.Type != client.ResultError || result.Error.Message != "second" {
+			p.problem = "want the injected failure, got " + string(result.Raw)
+		}
+	})
+}
+
+// submit starts the run in the way that its option is meant for.
+func (p *pair) submit() {
+	c, ctx := p.x.nodes[0].client, p.x.t.Context()
+	request := client.SubmitRequest{WorkspaceID: p.x.workspace, Module: "options", Target: p.name, Arguments: arguments(p.ledger)}
+	switch p.name {
+	case "workflow_name":
+		request.Target = "renamed_" + p.name
+	case "workflow_on":
+		request.Target = "upstream"
+	}
+	var err error
+	if strings.HasSuffix(p.option, yearly) || p.name == "workflow_every" {
+		_, err = c.RunSchedule(ctx, p.x.workspace, "options/"+p.name)
+	} else {
+		_, err = c.Submit(ctx, request)
+	}
+	if err != nil {
+		p.x.t.Fatalf("%s: %v", p.name, err)
+	}
+}
+
+func (p *pair) note(words ...any) {
+	if err := p.ledger.note(words...); err != nil {
+		p.x.t.Fatal(err)
+	}
+}
+
+// await returns the first line of a kind, as soon as there is one.
+func (p *pair) await(kind string) []string {
+	await(p.x.t, patience, func() string {
+		if len(p.ledger.find(kind)) == 0 {
+			return fmt.Sprintf("the ledger of %s has no line %q:\n%s", p.name, kind, p.ledger.text())
+		}
+		return ""
+	})
+	return p.ledger.find(kind)[0]
+}
+
+// processEnded waits until the process of the parked task has ended.
+func (p *pair) processEnded() {
+	var pid int
+	_, _ = fmt.Sscan(p.await("parked")[1], &pid)
+	p.problem += poll(patience, func() string {
+		if alive(pid) {
+			return "the task is still running"
+		}
+		return ""
+	})
+}
+
+func (p *pair) cli(args ...string) output {
+	return exe(p.x.t, p.x.dir, []string{"COFLUX_HOST=" + p.x.running()[0].host(), "PASSWORD=open sesame"}, patience, "coflux", args...)
+}
+
+func (p *pair) do(args ...string) {
+	if o := p.cli(args...); o.status != 0 {
+		p.problem = "refused: " + o.stderr
+	}
+}
+
+func (p *pair) result() *client.Result {
+	result, err := awaitResult(p.x.t.Context(), p.x.running()[0], p.x.workspace, p.run, patience)
+	if err != nil {
+		p.x.t.Fatalf("%s: %v\n%s\n%s", p.name, err, p.cli("why", p.run), p.ledger.text())
+	}
+	return result
+}
+
+// check expects that the run completes with each effect once, all from the code it started with.
+func (p *pair) check() {
+	result := p.result()
+	if effects := fmt.Sprint(p.ledger.find("effect")); result.Type == client.ResultError {
+		p.problem = "failed: " + result.Error.Type + ": " + result.Error.Message
+	} else if result.Type != client.ResultValue {
+		p.problem = "ended: " + string(result.Raw)
+	} else if effects != "[[first 1] [second 1] [third 1]]" {
+		p.problem = "effects: " + effects
+	}
+}
