@@ -249,7 +249,7 @@ func (s scope) checkpointed(header, next string, before, after func(scope)) {
 	turn.effect("$")
 	before(turn)
 	if s.chance(2) { // work that the function does itself
-		turn.emit(`note(ledger, "effect", "$.own")` + "\n$_done.set(%s)\ncoflux.flush()", next)
+		turn.emit(`note(ledger, "effect", "$.own")`+"\n$_done.set(%s)\ncoflux.flush()", next)
 		turn.expect("$.own", 1, 1)
 	} else {
 		turn.emit("$_done.set(%s)", next)
