@@ -91,9 +91,11 @@ func (s Suite) run(t *testing.T, root, by, file, text string) (string, error) {
 		t.Fatal(err)
 	}
 	// The tests of the tables are skipped: their failure would not show that the bug was noticed.
-	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-overlay", list, "-vet=off", "-count=1", "-failfast", "-timeout", "5m",
+	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-vet=off", "-count=1", "-failfast", "-timeout", "5m",
 		"-run", "^Test(" + by + ")", "-skip", "NoticesMutations|^TestMutations"}, s.Packages...)...)
-	cmd.Dir, cmd.Env = root, append(os.Environ(), append([]string{"COFLUX_SLOW="}, s.Env...)...)
+	// In GOFLAGS, the overlay also applies to the programs that the tests build.
+	flags := "GOFLAGS=" + os.Getenv("GOFLAGS") + " -overlay=" + list
+	cmd.Dir, cmd.Env = root, append(os.Environ(), append([]string{"COFLUX_SLOW=", flags}, s.Env...)...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
