@@ -26,7 +26,7 @@ var (
 	}
 	taskOptions     = []string{`same_node=True`, `restart=False`}
 	workflowOptions = []string{
-		`durable=False`, `priority=7`, `share="office"`, `on=finished("upstream")`, `on_failure="handler"`,
+		`durable=False`, `strict=True`, `priority=7`, `share="office"`, `on=finished("upstream")`, `on_failure="handler"`,
 		`late_after="1h"`, `deadline="1h"`, `every="300d"`, yearly,
 		`timezone="Asia/Tokyo", ` + yearly, `calendar="office", ` + yearly, `free_day="after", calendar="office", ` + yearly,
 		`overlap="queue", ` + yearly, `catch_up="all", ` + yearly, `jitter="1m", ` + yearly,
@@ -97,8 +97,8 @@ var operations = map[string]func(*matrix){
 		x.failed()
 		x.nodes[0].said("", "history", "set", "--archive-after", "1s")
 		await(x.t, patience, func() string {
-			if got := x.packedRuns(x.nodes[0]); got < len(x.pairs) {
-				return fmt.Sprintf("%d runs are archived, want %d", got, len(x.pairs))
+			if got, want := x.packedRuns(x.nodes[0]), len(x.pairs)+2; got != want { // with upstream and handler
+				return fmt.Sprintf("%d runs are archived, want %d", got, want)
 			}
 			return ""
 		})

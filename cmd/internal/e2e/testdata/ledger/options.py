@@ -67,7 +67,7 @@ def flow(ledger: str, task: Any) -> str | None:
     if ledger.endswith("workflow_streams"):
         assert "".join(coflux.stream(letter for letter in "abc")) == "abc"
     # If a later attempt sees other times, it repeats the call.
-    first = task.submit(ledger, "first", [coflux.scheduled_time()])
+    first = task.submit(ledger, "first", [coflux.now(), coflux.scheduled_time()])
     assert result(ledger, first) == "first"
     assert result(ledger, task.submit(ledger, "second", first)) == "second"
     assert result(ledger, task.submit(ledger, "third", None)) == "third"
