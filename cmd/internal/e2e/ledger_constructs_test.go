@@ -304,17 +304,15 @@ func (s scope) readClock() {
 
 func (s scope) sleep() {
 	s.emit("$_before = coflux.now()")
-	inner := s
-	if !s.chance(3) { // without a process
-		inner = s.open("with suspense():")
-	}
+	sleep := "coflux.sleep"
 	if s.async {
-		inner.emit("await coflux.asleep(0.05)")
-	} else {
-		inner.emit("coflux.sleep(0.05)")
+		sleep = "await coflux.asleep"
 	}
+	s.emit("%s(0.02)", sleep)
 	s.point()
-	s.emit("assert (coflux.now() - $_before).total_seconds() >= 0.045")
+	s.open("with suspense():").emit("%s(0.1)", sleep) // without a process
+	s.point()
+	s.emit("assert (coflux.now() - $_before).total_seconds() >= 0.11")
 	s.effect("$")
 }
 

@@ -6,6 +6,7 @@ import (
 	_ "embed"
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"os"
 	"path/filepath"
@@ -23,7 +24,7 @@ import (
 // They generate programs, interrupt each of them at each step, and compare the ledger in which the
 // tasks note their effects with what the program allows.
 //
-//	COFLUX_LEDGER_SEEDS=100-199  runs the programs of other seeds, or of one
+//	COFLUX_LEDGER_SEEDS=100-199  runs the programs of other seeds, with all their faults
 //	COFLUX_LEDGER_BASELINE=DIR   runs coflux and coflux-node from DIR, and only what 9a33083f offers
 
 //go:embed testdata/ledger/world.py
@@ -57,15 +58,16 @@ func (f fault) String() string { return fmt.Sprintf("%s@%s#%d", f.kind, f.site, 
 
 var noFault = fault{"none", "-", 0}
 
-// faults returns a fault for each visit of a site in the ledger of an uninterrupted run. The visits
-// take turns among the kinds that fit them, and those without one are left out.
+// faults returns a fault for each visit of a site in the ledger of an uninterrupted run. Each visit
+// gets one of the kinds that fit its site, if there are any.
 func (g *generated) faults(uninterrupted ledger, kinds func(site) []string) (all []fault) {
 	visits := uninterrupted.count("visit")
 	for _, name := range slices.Sorted(maps.Keys(visits)) {
 		at := g.sites[name]
 		for visit := range min(visits[name], at.visits) {
 			if fit := kinds(at); len(fit) > 0 {
-				all = append(all, fault{fit[(g.seed+len(all))%len(fit)], name, visit + 1})
+				choice := crc32.ChecksumIEEE(fmt.Append(nil, g.seed, name, visit)) % uint32(len(fit))
+				all = append(all, fault{fit[choice], name, visit + 1})
 			}
 		}
 	}
@@ -85,15 +87,16 @@ func (g *generated) crashes(at site) []string {
 	return []string{"kill", "kill", "kill-twice"}
 }
 
-// recoveries returns the commands that must continue a run after an uncaught failure.
+// recoveries returns the ways to continue a run after an uncaught failure. With "-kill", a process
+// is killed as soon as the run has got further.
 func (g *generated) recoveries(at site) []string {
 	switch {
 	case !at.call, g.catches && againstBaseline():
 		return nil
 	case !g.catches || g.strict:
-		return []string{"rerun", "repair", "fix"}
+		return []string{"rerun", "rerun-kill", "repair", "repair-kill", "fix", "retry"}
 	}
-	return []string{"keep-failures"} // the others run caught failures again, as documented
+	return []string{"keep-failures", "keep-failures-kill"} // the others run caught failures again, as documented
 }
 
 // TestLedger kills processes and injects failures on one node.
@@ -111,7 +114,10 @@ func TestLedger(t *testing.T) {
 			if reference.check(t); t.Failed() {
 				return
 			}
-			for _, f := range append(g.faults(reference.ledger, g.crashes), g.faults(reference.ledger, g.recoveries)...) {
+			for i, f := range append(g.faults(reference.ledger, g.crashes), g.faults(reference.ledger, g.recoveries)...) {
+				if i%2 == 1 && os.Getenv("COFLUX_LEDGER_SEEDS") == "" {
+					continue // to stay within a minute
+				}
 				t.Run(f.String(), func(t *testing.T) {
 					r := m.startTrial(t, g, f)
 					r.recover(t)
@@ -264,7 +270,11 @@ func (m *mesh) startTrial(t *testing.T, g *generated, f fault) *trial {
 	seeds := strings.Split(t.Name(), "/")[1]
 	r.repeat = fmt.Sprintf("COFLUX_SLOW=1 COFLUX_LEDGER_SEEDS=%s go test ./cmd/internal/e2e -run '^%s$'", seeds, strings.Replace(t.Name(), "/", "$/", 1))
 	r.note(t, "fault", f.kind, f.site, f.visit)
-	submitted, err := m.nodes[0].client.Submit(t.Context(), client.SubmitRequest{WorkspaceID: m.workspace, Module: g.module(), Target: "main", Arguments: arguments(r.ledger)})
+	request := client.SubmitRequest{WorkspaceID: m.workspace, Module: g.module(), Target: "main", Arguments: arguments(r.ledger)}
+	if f.kind == "retry" {
+		request.Options = map[string]json.RawMessage{"retries": json.RawMessage(`{"limit":1,"backoffMinMs":0,"backoffMaxMs":0}`)}
+	}
+	submitted, err := m.nodes[0].client.Submit(t.Context(), request)
 	if err != nil {
 		t.Fatal(r.report(err.Error()))
 	}
@@ -296,16 +306,17 @@ func (r *trial) result(t *testing.T) *client.Result {
 // recover waits for an injected failure, and continues the run as an operator would.
 func (r *trial) recover(t *testing.T) {
 	t.Helper()
+	kind := strings.TrimSuffix(r.fault.kind, "-kill")
 	commands := map[string][][]string{
 		"rerun":         {{"runs", "rerun", r.run}},
 		"keep-failures": {{"runs", "rerun", r.run, "--keep-failures"}},
 		"repair":        {{"runs", "repair", r.run, "--value", strconv.Quote(r.fault.site)}},
 		"fix":           {{"fix", r.run, "--no-run"}, {"fix", r.run, "--done"}},
-	}[r.fault.kind]
+	}[kind]
 	if commands == nil || r.result(t).Type != client.ResultError || len(r.ledger.find("interrupted")) == 0 {
 		return
 	}
-	if r.fault.kind == "repair" {
+	if kind == "repair" {
 		r.note(t, "effect", r.fault.site, "by hand")
 	}
 	for i, args := range commands {

@@ -57,6 +57,9 @@ def point(ledger: str, name: str) -> None:
     """Injects the fault of the run, if this is its place and its turn."""
     _, fault, site, turn = find(ledger, "fault")[0]
     visit = note(ledger, "visit", name)
+    if fault.endswith("-kill") and visit == 1 and name.startswith("p") and interrupted(ledger):
+        if note(ledger, "further", "-") == 1:
+            os.kill(os.getpid(), signal.SIGKILL)
     if name != site or not (visit == int(turn) or fault == "kill-twice" and visit == int(turn) + 1):
         return
     if fault in ("kill-node", "drain"):

@@ -1,0 +1,59 @@
+package e2e
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/planted"
+)
+
+// TestNoticesMutations shows that TestLedger fails without each rule of replay.
+func TestNoticesMutations(t *testing.T) {
+	for _, m := range mutations {
+		seed := slices.IndexFunc(constructs, func(c construct) bool { return c.name == m.construct })
+		suite := mutationSuite(m.bug)
+		suite.Env = []string{"COFLUX_SLOW=1", "COFLUX_LEDGER_SEEDS=" + strconv.Itoa(seed)}
+		suite.Noticed(t)
+	}
+}
+
+// TestMutationsMatchSource fails when a change of the code has left a row behind.
+func TestMutationsMatchSource(t *testing.T) {
+	for _, m := range mutations {
+		mutationSuite(m.bug).CheckSource(t)
+		if !slices.ContainsFunc(constructs, func(c construct) bool { return c.name == m.construct }) {
+			t.Errorf("mutation %q names the construct %q, which does not exist", m.bug[0], m.construct)
+		}
+	}
+}
+
+func TestMutationsCompile(t *testing.T) {
+	slow(t)
+	suite := mutationSuite()
+	for _, m := range mutations {
+		suite.Bugs = append(suite.Bugs, m.bug)
+	}
+	suite.CheckTypes(t)
+}
+
+func mutationSuite(bugs ...planted.Bug) planted.Suite {
+	return planted.Suite{Packages: []string{"./cmd/internal/e2e"}, By: "Ledger$", Bugs: bugs}
+}
+
+const sdkDir = "pyexec/sdk/coflux/"
+
+// mutations are the planted bugs, each with the construct whose program has to notice it.
+var mutations = []struct {
+	construct string
+	bug       planted.Bug
+}{
+	{"select", planted.Bug{"the winner is not recorded", "", sdkDir + "_history.py", `self.add("winner", keys[winner][1])`, "pass"}},
+	{"poll", planted.Bug{"an empty poll is not recorded", "", sdkDir + "_history.py", `self.add("empty", key[1], 1)`, "pass"}},
+	{"as_completed", planted.Bug{"the order of results is not recorded", "", sdkDir + "_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'result':\n"}},
+	{"wait_for", planted.Bug{"a timer is not recorded", "", sdkDir + "_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'timer':\n"}},
+	{"caught error", planted.Bug{"a failure does not stand", "", "scheduler/replay.go", "next.ReplaysFrom = cmp.Or(e.ReplaysFrom, e.Attempt)", "next.ReplaysFrom = 0 * cmp.Or(e.ReplaysFrom, e.Attempt)"}},
+	{"now", planted.Bug{"the time is not replayed", "", sdkDir + "_history.py", `self._replay("now", "") or `, ""}},
+	{"sleep", planted.Bug{"a sleep starts again", "", sdkDir + "_history.py", `if found := self._replay("sleep", key):`, "if found := None:"}},
+	{"checkpointed while", planted.Bug{"a checkpoint completes no turn", "", sdkDir + "_turns.py", "records += self._complete(frame, block, unchanged)", "pass"}},
+}
