@@ -10,10 +10,9 @@ type construct struct {
 	write func(scope)
 }
 
-var constructs []construct
-
-func init() { // the functions refer to the table
-	constructs = []construct{
+// constructs returns all of them. A variable would be an initialization cycle.
+func constructs() []construct {
+	return []construct{
 		{"equal calls", 0, scope.equalCalls},
 		{"submit", 0, scope.submitAndWait},
 		{"select", 0, scope.selectWinner},

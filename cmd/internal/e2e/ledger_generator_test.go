@@ -36,14 +36,14 @@ const (
 )
 
 // generate returns the program of a seed. Consecutive seeds start with consecutive constructs, so
-// len(constructs) seeds cover them all.
+// the first seeds cover them all.
 func generate(seed int) *generated {
-	first, round := seed%len(constructs), seed/len(constructs)
+	first, round := seed%len(constructs()), seed/len(constructs())
 	g := &generated{seed: seed, strict: (first+round)%2 == 0 && !againstBaseline(), sites: map[string]site{}, rand: rand.New(rand.NewPCG(uint64(seed), 0))}
 	root := scope{generated: g, want: &g.want, times: 1, visits: 1}
-	s := root.function("main", g.workflowDecorator(), constructs[first].needs&inAsync != 0 || g.chance(3))
+	s := root.function("main", g.workflowDecorator(), constructs()[first].needs&inAsync != 0 || g.chance(3))
 	s.emit(`note_process(ledger, "attempt", "main")`)
-	s.statement(constructs[first])
+	s.statement(constructs()[first])
 	s.body(2)
 	s.emit(`return "main"`)
 	return g
@@ -206,7 +206,7 @@ func (s scope) statement(c construct) {
 	s.statements++
 	s.id = fmt.Sprintf("s%d", s.statements)
 	if !s.has(c.needs) { // the baseline lacks it
-		c = constructs[0]
+		c = constructs()[0]
 	}
 	s.emit("# %s", c.name)
 	c.write(s)
@@ -216,7 +216,7 @@ func (s scope) statement(c construct) {
 func (s scope) body(n int) {
 	s.depth++
 	for i := 0; i == 0 || i < n && s.statements < maxStatements; i++ {
-		possible := slices.DeleteFunc(slices.Clone(constructs), func(c construct) bool {
+		possible := slices.DeleteFunc(constructs(), func(c construct) bool {
 			return !s.has(c.needs) || c.needs&nestable != 0 && s.statements >= maxStatements
 		})
 		s.statement(possible[s.rand.IntN(len(possible))])

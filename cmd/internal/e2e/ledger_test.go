@@ -35,7 +35,7 @@ func againstBaseline() bool { return os.Getenv("COFLUX_LEDGER_BASELINE") != "" }
 // ledgerSeeds returns the seeds in COFLUX_LEDGER_SEEDS, or else one for each construct.
 func ledgerSeeds(t *testing.T) (seeds []int) {
 	t.Helper()
-	text := cmp.Or(os.Getenv("COFLUX_LEDGER_SEEDS"), fmt.Sprint("0-", len(constructs)-1))
+	text := cmp.Or(os.Getenv("COFLUX_LEDGER_SEEDS"), fmt.Sprint("0-", len(constructs())-1))
 	from, to, _ := strings.Cut(text, "-")
 	first, err1 := strconv.Atoi(from)
 	last, err2 := strconv.Atoi(cmp.Or(to, from))
@@ -139,7 +139,7 @@ func TestLedgerOnThreeNodes(t *testing.T) {
 	for _, seed := range ledgerSeeds(t) {
 		all = append(all, generate(seed))
 	}
-	for group := range slices.Chunk(all, len(constructs)) {
+	for group := range slices.Chunk(all, len(constructs())) {
 		t.Run(fmt.Sprint(group[0].seed, "-", group[len(group)-1].seed), func(t *testing.T) {
 			m := startLedgerMesh(t, 3, group...)
 			references := map[*generated]*trial{}
@@ -272,7 +272,7 @@ func (m *mesh) startTrial(t *testing.T, g *generated, f fault) *trial {
 	r.note(t, "fault", f.kind, f.site, f.visit)
 	request := client.SubmitRequest{WorkspaceID: m.workspace, Module: g.module(), Target: "main", Arguments: arguments(r.ledger)}
 	if f.kind == "retry" {
-		request.Options = map[string]json.RawMessage{"retries": json.RawMessage(`{"limit":1,"backoffMinMs":0,"backoffMaxMs":0}`)}
+		request.Options = map[string]json.RawMessage{"retries": json.RawMessage(`{"limit":1}`)}
 	}
 	submitted, err := m.nodes[0].client.Submit(t.Context(), request)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 // TestNoticesMutations shows that TestLedger fails without each rule of replay.
 func TestNoticesMutations(t *testing.T) {
 	for _, m := range mutations {
-		seed := slices.IndexFunc(constructs, func(c construct) bool { return c.name == m.construct })
+		seed := slices.IndexFunc(constructs(), func(c construct) bool { return c.name == m.construct })
 		suite := mutationSuite(m.bug)
 		suite.Env = []string{"COFLUX_SLOW=1", "COFLUX_LEDGER_SEEDS=" + strconv.Itoa(seed)}
 		suite.Noticed(t)
@@ -22,7 +22,7 @@ func TestNoticesMutations(t *testing.T) {
 func TestMutationsMatchSource(t *testing.T) {
 	for _, m := range mutations {
 		mutationSuite(m.bug).CheckSource(t)
-		if !slices.ContainsFunc(constructs, func(c construct) bool { return c.name == m.construct }) {
+		if !slices.ContainsFunc(constructs(), func(c construct) bool { return c.name == m.construct }) {
 			t.Errorf("mutation %q names the construct %q, which does not exist", m.bug[0], m.construct)
 		}
 	}
