@@ -62,7 +62,7 @@ def key(value: object, pickled: Container[int], paths: EnginePaths | None) -> tu
         return None
 
 
-def _node(tag: str, *parts: object) -> bytes:
+def _node(tag: str, *parts: Any) -> bytes:
     return _shorten(marshal.dumps((tag, *parts), _MARSHAL))
 
 
@@ -231,7 +231,7 @@ class _Walker:
 
     def _stable_parts(self, value: Any) -> Iterable[bytes] | None:
         """Returns the parts of an object whose pickle is not stable, or None for other objects."""
-        kind = type(value)
+        kind: Any = type(value)
         if isinstance(value, (set, frozenset)):
             if kind.__reduce__ not in (set.__reduce__, frozenset.__reduce__):
                 return None

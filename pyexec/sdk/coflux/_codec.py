@@ -48,7 +48,7 @@ def serialize(
         _fragments.add_exact(wire, value, encoder)
     if keyed and (encoder.classes or encoder.reordered or encoder.alike or encoder.notes or encoder.shared):
         wire["key"] = encoder.key(encoded)
-    if canonical and (encoder.unstable() or paths is not None and paths.occur_in(text)):
+    if canonical and (encoder.unstable() or paths is not None and paths.occur_in(encoder.alike or text)):
         from coflux import _canonical
 
         if found := _canonical.key(value, () if encoder.alike else encoder.referred, paths):

@@ -67,6 +67,7 @@ class Encoder:
         self.small = 0  # how many fragments are
         self.items = 0  # of all lists, dicts and so on
         self.alike = b""  # of a value that is pickled as a whole: the same for equal values
+        self._plain = False  # alike is the same in every process
         self._not_finite: dict[str, dict[str, object]] = {}
         self._within: set[int] = set()  # the dataclasses whose fields are being encoded, by id
 
@@ -124,7 +125,7 @@ class Encoder:
         format, path, metadata = _fragments.pickled(value, directory, self._named)
         if not self._keyed or self._shown:
             return format, path, metadata
-        self.alike = _fragments.alike(value)
+        self.alike, self._plain = _fragments.alike(value)
         return "exact", path, metadata  # which is no part of the key
 
     def _named(self, value: Any) -> Any:
@@ -150,6 +151,8 @@ class Encoder:
 
     def unstable(self) -> bool:
         """Whether an equal value may have another key, so that a canonical key is worth its cost."""
+        if self.alike:
+            return not self._plain
         pickled = any(reference[0] == "fragment" and reference[1] != "bytes" for reference in self.references)
         return pickled or self.frozen or bool(self.classes)
 

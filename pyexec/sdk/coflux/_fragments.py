@@ -17,6 +17,8 @@ from coflux import _codec, _encoder, _failures, _json
 # A value as it is, beside its JSON: up to this size within the message, above it in a file.
 EXACT_LIMIT = 2048
 
+_PLAIN = frozenset((dict, list, tuple, set, bool, bytes))
+
 # What to write instead of things that live in one process.
 _INSTEAD = {
     "generator": "use list(...), or coflux.stream(...) to hand over each item as soon as it is there",
@@ -93,11 +95,14 @@ class _Alike(Pickler):
         super().__init__(file, 4)
         self.fast = True  # it does not remember objects, so it refuses those that contain themselves
         self.seen: dict[int, tuple[int, object]] = {}  # objects that equal no other, by id
+        self.plain = True  # it has met only built-in types, which it pickles alike in every process
 
     def persistent_id(self, obj: Any) -> object:
         kind: Any = type(obj)
         if kind is str or kind is int or kind is float or obj is None:
             return None
+        if kind not in _PLAIN:
+            self.plain = False
         if kind is dict:
             return [part for key in _encoder.ordered(obj) for part in (key, obj[key])]
         if kind is set or kind is frozenset:
@@ -110,14 +115,15 @@ class _Alike(Pickler):
         return None
 
 
-def alike(value: Any) -> bytes:
-    """The same for equal values, to make keys of."""
+def alike(value: Any) -> tuple[bytes, bool]:
+    """The same for equal values, to make keys of, and whether that holds in every process."""
     out = io.BytesIO()
+    pickler = _Alike(out)
     try:
-        _Alike(out).dump(value)
+        pickler.dump(value)
     except ValueError:
-        return _dumps(value)
-    return out.getvalue()
+        return _dumps(value), False
+    return out.getvalue(), pickler.plain
 
 
 class _Exact(Pickler):
@@ -158,7 +164,7 @@ def beside_json(value: Any) -> bytes:
         state = vars(value) if type(value).__dictoffset__ else None
     try:
         if _is_model(value):
-            return name + alike(value)
+            return name + alike(value)[0]
         return name + pickle.dumps(state, 4) if state is not None else name
     except Exception as exc:
         raise TypeError(str(unpicklable(value, exc))) from None

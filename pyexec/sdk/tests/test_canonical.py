@@ -12,8 +12,9 @@ import subprocess
 import sys
 import tempfile
 import unittest
+from unittest import mock
 
-from coflux import _codec
+from coflux import _codec, _encoder
 from coflux._engine_paths import EnginePaths
 
 try:
@@ -130,6 +131,13 @@ class CanonicalTest(unittest.TestCase):
     def test_plain_values_need_none(self):
         for value in (1, "a", [1, {"b": 2, "a": {3}}], b"x", datetime.date(2026, 1, 1)):
             self.assertIsNone(key(value, EnginePaths(cwd="/w/x1")))
+
+    def test_a_large_plain_value_needs_one_only_for_paths(self):
+        paths = EnginePaths(cwd="/w/x1")
+        with mock.patch.object(_encoder, "ITEMS", 2):
+            self.assertIsNone(key([1, {"a": {"b", "c"}}, True], paths))
+            self.assertIsNotNone(key([1, 2, "/w/x1"], paths))
+            self.assertIsNotNone(key([1, 2, frozenset("a")], paths))
 
     def test_identity_of_immutable_values_does_not_matter(self):
         for make in (lambda: copy_of("text"), lambda: copy_of("t" * 999), lambda: tuple([1, 2]), lambda: Frozen(1), lambda: pathlib.Path("a")):

@@ -1,0 +1,112 @@
+package e2e
+
+import (
+	"strconv"
+	"testing"
+)
+
+// unstableKeys has workflows whose arguments are other bytes in each process.
+const unstableKeys = `
+import dataclasses, os, tempfile
+from pathlib import Path
+from coflux import Checkpoint, File, InputDismissed, Prompt, flush, task, workflow
+
+NAMES = {"ann", "bob", "cy", "dee", "eve", "fay"}
+approve = Prompt("Pay {what}?", bool, reuse_answer=False)
+turns = Checkpoint("turns", default=0)
+
+
+@dataclasses.dataclass
+class Order:
+    parts: object
+
+
+@task
+def effect(book, name, value=None):
+    with open(book, "a") as file:
+        print(name, file=file)
+
+
+@task
+def invoice():
+    Path("invoice.txt").write_text("120")
+    return File("invoice.txt")
+
+
+def crash_once(book):
+    if not os.path.exists(book + ".lost"):
+        Path(book + ".lost").touch()
+        os.kill(os.getpid(), 9)
+
+
+@workflow(durable=True, strict=True)
+def arguments(book):
+    file = invoice()
+    effect(book, "set", Order(NAMES))
+    effect(book, "order", list(NAMES))
+    for path in (f"mail {file}", file.with_suffix(".pdf"), Path("x").resolve(), tempfile.gettempdir()):
+        effect(book, "path", path)
+    while turns.get() < 4:
+        effect(book, "turn", Order(1))
+        effect(book, "file", str(file))
+        turns.set(turns.get() + 1)
+        flush()
+        if turns.get() == 2:
+            crash_once(book)
+    return " ".join(Path(book).read_text().split())
+
+
+@workflow(durable=True)
+def answers(book):
+    seen, what = [], Order(os.getcwd())
+    for _ in range(3):
+        try:
+            seen.append(approve(what=what))
+        except InputDismissed:
+            seen.append("dismissed")
+    late = approve.submit(what=what)
+    seen.append(late.poll(default="late"))
+    late.cancel()
+    effect(book, str(seen))
+    crash_once(book)
+    return Path(book).read_text().splitlines()
+
+
+@task
+def hashed():
+    return hash("coflux")
+
+
+@workflow
+def seeds(nodes):
+    return len({hashed.with_requires({"at": str(i)})() for i in range(nodes)})
+`
+
+func TestResumedRunRecognizesArgumentsAndAnswers(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	m := newMesh(t)
+	m.write("keys.py", unstableKeys)
+	for i := range 3 {
+		m.add("--repo", "keys", "--provides", "at:"+strconv.Itoa(i))
+	}
+	m.ready()
+	n := m.nodes[0]
+	begin := func(target, argument string) string {
+		return document[struct{ RunID string }](n, "submit", "keys/"+target, argument, "--no-wait").RunID
+	}
+	gives := func(run, want string) {
+		t.Helper()
+		if got := compact(m.value(n, run)); got != want {
+			t.Errorf("run %s gave %s, want %s", run, got, want)
+		}
+	}
+	gives(begin("seeds", "3"), "1")
+	gives(begin("arguments", strconv.Quote(m.dir+"/arguments")), `"set order path path path path turn file turn file turn file turn file"`)
+
+	run := begin("answers", strconv.Quote(m.dir+"/answers"))
+	n.said("responded", "inputs", "respond", n.pending(run), "true")
+	n.said("dismissed", "inputs", "dismiss", n.pending(run))
+	n.said("responded", "inputs", "respond", n.pending(run), "false")
+	gives(run, `["[True, 'dismissed', False, 'late']"]`)
+}
