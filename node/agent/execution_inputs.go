@@ -73,7 +73,7 @@ func inputError(text string) error {
 
 // checkInput returns an error if an answer could not be checked, or the initial value cannot be one.
 func checkInput(req *pyexec.InputRequest) error {
-	if string(req.Initial) == "null" {
+	if len(req.Initial) == 0 || string(req.Initial) == "null" {
 		req.Initial = nil
 	}
 	switch {

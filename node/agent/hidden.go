@@ -104,9 +104,12 @@ func (f Values) hideQuestion(m *mask.Masker, req *pyexec.InputRequest) error {
 	}
 	req.Template, req.Title, req.Initial = m.Text(req.Template), m.Text(req.Title), m.JSON(req.Initial)
 	for name, v := range req.Placeholders {
-		shown, _, err := f.hide(m, v)
+		shown, found, err := f.hide(m, v)
 		if err != nil {
 			return err
+		}
+		if found { // the key of the question already has a digest of this length
+			shown.Canonical, shown.Local = v.Canonical[:min(len(v.Canonical), 16)], v.Local
 		}
 		req.Placeholders[name] = shown
 	}

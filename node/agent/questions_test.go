@@ -1,0 +1,26 @@
+package agent
+
+import (
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/mask"
+	"github.com/coflux-mesh/coflux/pyexec"
+)
+
+func TestAStepWithSecretsCanAskQuestions(t *testing.T) {
+	t.Parallel()
+	for _, schema := range []string{"", `{"type":"boolean"}`} {
+		value := pyexec.Inline([]byte(`"/work/x1 very-secret-value"`))
+		value.Canonical, value.Local = "0123456789abcdef0123", true
+		req := pyexec.InputRequest{Template: "{x}?", Schema: schema, Placeholders: map[string]pyexec.Value{"x": value}}
+		if err := (Values{}).hideQuestion((*mask.Masker)(nil).With("very-secret-value"), &req); err != nil {
+			t.Fatal(err)
+		}
+		if err := checkInput(&req); err != nil {
+			t.Errorf("schema %q: %v", schema, err)
+		}
+		if got := req.Placeholders["x"]; got.Canonical == "" || !got.Local {
+			t.Errorf("a later attempt would not recognize %+v", got)
+		}
+	}
+}
