@@ -95,6 +95,8 @@ func seeCommands() []command {
 		{name: "runs list", args: "[WORD...]", short: "List runs, newest first: all, or those that words and flags select", long: listHelp, max: -1, make: func() options { return &runsListOptions{} }},
 		{name: "runs inspect", args: "RUN[:STEP]", short: "Show a run: its steps and where they ran", min: 1, max: 1,
 			long: inspectHelp, make: func() options { return &runsInspectOptions{} }},
+		{name: "runs observations", args: "RUN[:STEP]", short: "Show what a durable workflow has observed, and replays when it resumes", min: 1, max: 1, long: observationsHelp,
+			make: func() options { return &runsObservationsOptions{} }},
 		{name: "runs result", args: "RUN[:STEP[:ATTEMPT]]", short: "Show the result of a run, a step or an attempt", min: 1, max: 1, long: valuesHelp, make: func() options { return &runsResultOptions{} }},
 		{name: "workflows list", short: "List the workflows, how they went last, and when they run next", make: func() options { return &workflowsOptions{} }},
 		{name: "workflows inspect", args: "MODULE/NAME", short: "Show what a workflow does and takes, its schedules and latest runs", min: 1, max: 1,

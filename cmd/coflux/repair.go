@@ -139,6 +139,10 @@ func (o *goOnOptions) agree(ctx context.Context, a *app, c *client.Client, works
 	trial := *r
 	trial.Check = true
 	_, err := c.RepairStep(patient, workspace, trial)
+	if e, _ := parseExecution(r.Step); err == nil && !r.Alone {
+		e.step = 1
+		return a.confirmForgetting(ctx, c, workspace, e, o.yes, false, "")
+	}
 	if !client.IsCode(err, client.CodeWouldRepeat) {
 		return err
 	}

@@ -15,6 +15,9 @@ With the id of a run, this runs its workflow once more, in its workspace or in o
 durable or memoised. With the id of a step, it runs that step alone, and the exit status tells how the step ended. A workflow that has failed
 does not go on when the step succeeds: run it again afterwards.
 
+A durable workflow runs its failed steps again. If it has made calls after a failure, for example to undo earlier steps, it may then take its
+other path as well. The command warns about that, and asks on a terminal. --keep-failures replays such failures instead.
+
 With flags instead of an id, it runs the workflows of all runs again that they select, after it has shown them and asked. Without --status, these
 are the failed ones:
 
@@ -26,13 +29,16 @@ A run that another selected run called is left out, because its caller calls the
 // runsRerunOptions run a step once more, or several workflows.
 type runsRerunOptions struct {
 	bulk
-	noWait, sameVersion bool
+	noWait, sameVersion, keepFailures bool
+	flags                             *pflag.FlagSet
 }
 
 func (o *runsRerunOptions) AddFlags(f *pflag.FlagSet) {
 	o.bulk.AddFlags(f)
 	f.BoolVar(&o.noWait, "no-wait", false, "do not wait for the end of the new attempt")
 	f.BoolVar(&o.sameVersion, "same-version", false, "use the version of deployed code with which it ran before, instead of the current one")
+	f.BoolVar(&o.keepFailures, "keep-failures", false, "do not run failed steps again if the durable workflow has handled their failure (the default of strict workflows)")
+	o.flags = f
 }
 
 func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error {
@@ -62,6 +68,11 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		return fmt.Errorf("%q names an attempt: give RUN or RUN:STEP", args[0])
 	}
 	e.step = max(e.step, 1) // the workflow
+	if !o.keepFailures {
+		if err := a.confirmForgetting(ctx, c, workspace, e, o.yes, !o.flags.Changed("keep-failures"), " With --keep-failures, it stays failed."); err != nil {
+			return err
+		}
+	}
 	patient, cancel := context.WithTimeout(ctx, submitPatience)
 	defer cancel()
 	got, err := o.again(patient, c, workspace, e.stepID())
@@ -86,10 +97,11 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 }
 
 func (o *runsRerunOptions) again(ctx context.Context, c *client.Client, workspace, step string) (client.Rerun, error) {
-	if o.sameVersion {
-		return c.RerunSameVersion(ctx, workspace, step)
+	given := client.RerunOptions{SameVersion: o.sameVersion}
+	if o.flags.Changed("keep-failures") {
+		given.KeepFailures = &o.keepFailures
 	}
-	return c.RerunStep(ctx, workspace, step)
+	return c.RerunWith(ctx, workspace, step, given)
 }
 
 // waitStep waits until a step is over that was run again, from the attempt on that e names, and shows its outcome.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -21,9 +22,14 @@ const (
 // errElsewhere says that a part of a value is a blob.
 var errElsewhere = errors.New("it is in a blob")
 
-// handed shows the streams that a step writes, and the checkpoints that it keeps.
+// handed shows the warnings of a step, the streams that it writes, and the checkpoints that it keeps.
 func (t *tree) handed(s *client.Step, depth int) {
 	indent := span{plain, strings.Repeat("  ", depth)}
+	for _, warning := range warningsOf(s) {
+		for text := range strings.Lines("warning: " + warning) {
+			t.lines = append(t.lines, line{indent, {yellow, strings.TrimRight(text, "\n")}})
+		}
+	}
 	for i, id := range slices.Sorted(maps.Keys(s.Streams)) {
 		if i == maxHanded {
 			t.lines = append(t.lines, line{indent, {dim, fmt.Sprintf("and %s more", count(len(s.Streams)-i, "stream"))}})
@@ -39,6 +45,21 @@ func (t *tree) handed(s *client.Step, depth int) {
 		}
 		t.lines = append(t.lines, line{indent, {dim, "checkpoint "}, {plain, quoted(name) + " = " + checkpointText(s.Checkpoints[name])}})
 	}
+}
+
+// warningsOf returns the first few different warnings of all attempts.
+func warningsOf(s *client.Step) (warnings []string) {
+	latest, _ := s.Latest()
+	for attempt := 1; attempt <= latest; attempt++ {
+		if e := s.Executions[strconv.Itoa(attempt)]; e != nil {
+			for _, text := range e.Warnings {
+				if len(warnings) < maxHanded && !slices.Contains(warnings, text) {
+					warnings = append(warnings, text)
+				}
+			}
+		}
+	}
+	return warnings
 }
 
 func streamState(state string) string {

@@ -134,6 +134,8 @@ type (
 		WorkspaceID string `json:"workspaceId"` // that of the run, or one that is based on it
 		StepID      string `json:"stepId"`
 		SameVersion bool   `json:"sameVersion,omitempty"` // run the version of the deployed code that the latest attempt had, instead of the current one
+		// KeepFailures says whether failures that a durable workflow has handled stay failures. By default they do only in a strict run.
+		KeepFailures bool `json:"keepFailures,omitempty"`
 		changing
 	}
 	registerBody struct {

@@ -36,6 +36,7 @@ var chapters = []chapter{
 		{route: "GET /topics/workspaces/{workspace}/runs/{run}/steps", query: readQuery{}, gives: stepsDoc{}, live: stepsDoc{},
 			more: "This is for lists and timelines of runs with thousands of steps."},
 		{route: "GET /topics/workspaces/{workspace}/runs/{run}/steps/{step}", query: readQuery{}, gives: stepDoc{}},
+		{route: "GET /topics/workspaces/{workspace}/runs/{run}/steps/{step}/observations", query: readQuery{}, gives: client.StepObservations{}},
 		{route: "GET /topics/workspaces/{workspace}/runs/{run}/steps/{step}/values", query: readQuery{}, gives: client.StepValues{}},
 		{route: "GET /api/await_run", query: awaitQuery{}, gives: awaited{}},
 		{route: "GET /api/read_stream", query: streamQuery{}, gives: streamPage{}, more: "Who asks counts as a reader of the stream. So a task that waits for its readers goes on."},

@@ -19,6 +19,7 @@ func (s *Server) rerunStep(w http.ResponseWriter, r *http.Request) error {
 	q.Step = b.required("stepId", plainText, 200)
 	q.RequestID = b.requestID()
 	b.into("sameVersion", &q.SameVersion)
+	b.into("keepFailures", &q.KeepFailures)
 	answer, err := s.decideInWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
 	if err != nil {
 		return err

@@ -131,6 +131,7 @@ var routes = []route{
 	{"GET", "/topics/workspaces/{workspace}/runs/{run}", permRead, (*Server).run, "a run with all its steps"},
 	{"GET", "/topics/workspaces/{workspace}/runs/{run}/steps", permRead, (*Server).steps, "how the steps of a run stand, in short"},
 	{"GET", "/topics/workspaces/{workspace}/runs/{run}/steps/{step}", permRead, (*Server).step, "one step of a run, with all its attempts"},
+	{"GET", "/topics/workspaces/{workspace}/runs/{run}/steps/{step}/observations", permRead, (*Server).stepObservations, "what a step of a durable run replays"},
 	{"GET", "/topics/workspaces/{workspace}/runs/{run}/steps/{step}/values", permRead, (*Server).stepValues, "what a step needs to run on another machine"},
 	{"GET", "/topics/workspaces/{workspace}/streams/{stream}", permRead, (*Server).showStream, "how a stream stands, with its newest items"},
 	{"GET", "/topics/workspaces/{workspace}/queue", permRead, (*Server).queue, "the executions that wait or run, by id"},

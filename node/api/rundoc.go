@@ -72,6 +72,8 @@ type executionDoc struct {
 	FailedItems int `json:"failedItems,omitempty"`
 	// Repair is what the person who has made the attempt has changed.
 	Repair *client.Repair `json:"repair,omitempty"`
+	// Warnings say where a durable run may have repeated or dropped a call.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 type resultDependency struct {
@@ -227,7 +229,7 @@ func newExecutionDoc(v *state.View, e *state.Execution) *executionDoc {
 		ExecutionID: e.ID().String(), WorkspaceID: e.Workspace, Node: nodeName(v, e.Node), SilentSince: silentSince(v, e), CreatedAt: e.CreatedAt, CreatedBy: newActor(v, e.CreatedBy),
 		ExecuteAfter: timeOrNil(e.ExecuteAfter), AssignedAt: timeOrNil(e.AssignedAt), CompletedAt: timeOrNil(e.CompletedAt),
 		Groups: map[string]*string{}, Assets: assetsOf(v, e.ID()), Dependencies: map[string]any{},
-		Children: []client.Child{}, Inputs: inputsOf(v, e.ID()), Result: newResultDoc(v, e.Result), Metrics: map[string]any{}, Used: usageOf(e), FailedItems: e.FailedItems, Repair: newRepairDoc(e.Repair),
+		Children: []client.Child{}, Inputs: inputsOf(v, e.ID()), Result: newResultDoc(v, e.Result), Metrics: map[string]any{}, Used: usageOf(e), FailedItems: e.FailedItems, Warnings: e.Warnings, Repair: newRepairDoc(e.Repair),
 	}
 	if by, version := v.DeployedAs(e.Workspace, e.Code); version != nil {
 		doc.Deployment = &client.Deployed{Name: by.Name, Version: version.Number, By: version.By, At: version.At}

@@ -82,6 +82,8 @@ type shortAttempt struct {
 	FailedItems int         `json:"failedItems,omitempty"` // calls of a batch that have failed for good
 	// Repair is what that person has changed.
 	Repair *client.Repair `json:"repair,omitempty"`
+	// Warnings say where a durable run may have repeated or dropped a call.
+	Warnings []string `json:"warnings,omitempty"`
 	// Answered are its questions that people have answered or dismissed.
 	Answered []answeredInput `json:"answered,omitempty"`
 
@@ -242,7 +244,7 @@ func newShortStep(v *state.View, run seenRun, s *state.Step, why reasons) shortS
 }
 
 func newShortAttempt(v *state.View, e *state.Execution, why reasons) shortAttempt {
-	doc := shortAttempt{Number: e.Attempt, FailedItems: e.FailedItems, CreatedAt: e.CreatedAt, AssignedAt: e.AssignedAt, CompletedAt: e.CompletedAt, StartsAt: startsAt(e), SilentSince: silentSince(v, e),
+	doc := shortAttempt{Number: e.Attempt, FailedItems: e.FailedItems, Warnings: e.Warnings, CreatedAt: e.CreatedAt, AssignedAt: e.AssignedAt, CompletedAt: e.CompletedAt, StartsAt: startsAt(e), SilentSince: silentSince(v, e),
 		Repair: newRepairDoc(e.Repair), Reason: why.of(e), Assets: assetsOf(v, e.ID()), By: archive.Creator(v, e.CreatedBy), Answered: answeredOf(v, e.ID())}
 	if node := nodeName(v, e.Node); node != nil {
 		doc.Node = *node

@@ -84,6 +84,8 @@ type Execution struct {
 	Repair     *Repair   `json:"repair"`
 	Deployment *Deployed `json:"deployment"`
 	Files      string    `json:"files"`
+	// Warnings say where a durable run may have repeated or dropped a call.
+	Warnings []string `json:"warnings"`
 }
 
 // Dependency is something that an execution waits for, or has waited for. Status is that of an input: nil while it is open.

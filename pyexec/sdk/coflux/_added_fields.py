@@ -38,6 +38,7 @@ ADDED: dict[str, dict[str, str]] = {
         "resultValue": "",
     },
     "POST /api/rerun_step": {
+        "keepFailures": "",
         "sameVersion": "/api/remove_deployment",
     },
     "POST /api/set_history": {

@@ -4,6 +4,7 @@ import { insist, post, sentence } from "../api.js";
 import { later } from "../later.js";
 import { useLack } from "../rights.js";
 import { href } from "../router.js";
+import { mayForget } from "../run/handled.js";
 import { count } from "../text.js";
 import { html, useState } from "../view.js";
 
@@ -51,7 +52,7 @@ export function Selected({ workspace, runs, all, choose, done }) {
     else if (confirm(`Cancel ${open.length} runs? What they have done so far is lost.`)) act(them);
   };
   const cancel = (run) => post("/api/cancel_execution", { workspaceId: workspace, executionId: run.executionId });
-  const again = (run) => insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run.runId}:1` });
+  const again = async (run) => await mayForget(workspace, run.runId, 1) && insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run.runId}:1` });
   return html`<div class="selected" role="toolbar" aria-label="Selected runs">
     <label><input type="checkbox" checked=${all} onChange=${choose} /> ${count(runs.length, "run")} selected</label>
     <button disabled=${busy || lack !== "" || open.length === 0} title=${lack} onClick=${cancelAll}>Cancel ${open.length || ""}</button>

@@ -9,6 +9,7 @@ import { href } from "../router.js";
 import { clock, count, due, duration } from "../text.js";
 import { pretty } from "../values.js";
 import { html, useState } from "../view.js";
+import { mayForget } from "./handled.js";
 import { repairText } from "./repair.js";
 
 const WORDS = { completed: "Completed in", failed: "Failed after", abandoned: "Given up after", cancelled: "Cancelled after", running: "Running for" };
@@ -37,7 +38,7 @@ function Code({ root }) {
 
 export function Head({ workspace, run, model, version, root, failures }) {
   const step = model.root;
-  const { counts, nodes, retried, repaired } = model.summary;
+  const { counts, nodes, retried, repaired, warnings } = model.summary;
   const given = root?.arguments.map((v) => (v.type === "blob" ? "…" : pretty(v.data, v.references).replace(/\s+/g, " "))).join(", ");
   const { parent, createdAt, createdBy, schedule, labels, priority } = model.facts;
   return html`<header>
@@ -54,6 +55,7 @@ export function Head({ workspace, run, model, version, root, failures }) {
       ${["running", "queued"].map((s) => counts[s] > 0 && model.steps.size > 1 && html`<span key=${s}>${counts[s].toLocaleString("en")} ${s}</span>`)}
       ${repaired.length > 0 && html`<span class="wait" title=${repaired.map(([s, a]) => `${s.name}: ${repairText(a)}`).join("\n")}>${repaired.length > 1 ? count(repaired.length, "repair") : `${repaired[0][0].name} repaired${repaired[0][1].by ? ` by ${repaired[0][1].by}` : ""}`}</span>`}
       ${retried > 0 && html`<span>${retried} retried</span>`}</p>
+    ${[...warnings].slice(0, 5).map((text) => html`<p key=${text} class="wait run-warning" role="status">${text}</p>`)}
     <${Actions} workspace=${workspace} run=${run} model=${model} version=${version} />
   </header>`;
 }
@@ -74,6 +76,7 @@ function Actions({ workspace, run, model }) {
   const retry = act(async () => {
     const twice = resumes ? 0 : model.summary.counts.completed ?? 0;
     if (twice > 0 && !confirm(`The workflow begins anew, so ${count(twice, "step")} that succeeded will run once more. Go on?`)) return;
+    if (!await mayForget(workspace, run, 1)) return;
     await insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run}:1` });
   });
   const off = busy || lack !== "";

@@ -9,6 +9,7 @@ import { href } from "../router.js";
 import { clock, count, duration } from "../text.js";
 import { html, useState } from "../view.js";
 import { outcome, useDetails } from "./details.js";
+import { mayForget } from "./handled.js";
 import { times } from "./model.js";
 import { Repair, repairText } from "./repair.js";
 import { usedText } from "./used.js";
@@ -80,7 +81,7 @@ function Again({ workspace, run, step }) {
   const lack = useLack("submit");
   const mixed = step.items > 1 && step.state === "completed" && step.failedItems > 0;
   const agreed = () => !mixed || confirm("This runs all items of the batch again, including those that have succeeded. To run only a failed item, select its own step. Continue?");
-  const start = () => agreed() && insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run}:${step.number}` })
+  const start = async () => agreed() && await mayForget(workspace, run, step.number) && insist("/api/rerun_step", { workspaceId: workspace, stepId: `${run}:${step.number}` })
     .then(() => setSaid(""), (error) => setSaid(sentence(error)));
   return html`<p class="again"><button onClick=${start} disabled=${lack !== ""} title=${lack || "Runs only this step once more; steps that have used its result keep it"}>Run this step again</button></p>
     ${said && html`<p class="problem" role="alert">${said}</p>`}`;

@@ -93,13 +93,14 @@ export class Model {
   /** What is said of all steps together, worked out once after a change: counts by state, nodes, questions, the end, and whether something moves. */
   get summary() {
     if (this.#summary) return this.#summary;
-    const found = { counts: {}, retried: 0, nodes: new Set(), questions: [], answered: [], repaired: [], open: false, moves: false, end: this.from + 1 };
+    const found = { counts: {}, retried: 0, nodes: new Set(), questions: [], answered: [], repaired: [], warnings: new Set(), open: false, moves: false, end: this.from + 1 };
     for (const s of this.steps.values()) {
       found.counts[s.state] = (found.counts[s.state] ?? 0) + 1;
       if (s.retried) found.retried++;
       for (const a of s.attempts) {
         if (a.node) found.nodes.add(a.node);
         if (a.answered) found.answered.push(...a.answered);
+        for (const text of a.warnings ?? []) found.warnings.add(text);
         if (a.repair) found.repaired.push([s, a]);
       }
       found.moves ||= s.moves;

@@ -4,6 +4,7 @@ import { Exact, insist, sentence } from "../api.js";
 import { useLack } from "../rights.js";
 import { pretty } from "../values.js";
 import { html, useLayoutEffect, useRef, useState } from "../view.js";
+import { mayForget } from "./handled.js";
 
 /** What a person has done in an attempt. */
 export function repairText({ repair, by }) {
@@ -68,6 +69,7 @@ export function Repair({ workspace, run, step, doc }) {
     const change = () => (way === "result" ? { result: typed("The result", given.result ?? "") }
       : { arguments: Object.fromEntries(filled.map(([position, text]) => [position, typed(`Argument ${position}`, text, wasText(Number(position)))])) });
     const ask = async (repeat) => insist("/api/repair_step", { workspaceId: workspace, stepId: `${run}:${step.number}`, note, repeat, ...change() });
+    if (!await mayForget(workspace, run, 1)) return;
     setBusy(true);
     try {
       const done = await ask(false).catch((error) => {

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const observationsHelp = `
+A step of a durable run records what it observes: the winner of a select, empty polls, failures,
+the time, and the order of results in asyncio. When it resumes, it observes the same again. This
+command lists those records, oldest first. Without a step, it shows those of the workflow.
+`
+
+// runsObservationsOptions show what a durable step replays.
+type runsObservationsOptions struct{}
+
+func (*runsObservationsOptions) AddFlags(*pflag.FlagSet) {}
+
+func (*runsObservationsOptions) run(ctx context.Context, a *app, args []string) error {
+	c, workspace, err := a.workspace(ctx)
+	if err != nil {
+		return err
+	}
+	e, err := a.executionOf(ctx, c, workspace, args[0])
+	switch {
+	case err != nil:
+		return err
+	case e.attempt != 0:
+		return fmt.Errorf("%q names an attempt: give RUN or RUN:STEP", args[0])
+	}
+	doc, err := c.StepObservations(ctx, workspace, e.run, strconv.Itoa(max(e.step, 1)))
+	switch {
+	case err != nil:
+		return fmt.Errorf("failed to get observations: %w", err)
+	case a.json():
+		return a.printJSON(doc.Raw)
+	case len(doc.Value.Observations) == 0:
+		a.say("Nothing was recorded. Only steps of durable runs record observations.")
+	}
+	for _, o := range doc.Value.Observations {
+		fmt.Fprintln(a.stdout, printable(observationText(o)))
+	}
+	return nil
+}
+
+func observationText(o client.Observation) string {
+	name := o.Subject
+	if i := strings.LastIndex(name, " "); i > 0 && (o.Kind == "result" || o.Kind == "timer") {
+		name = name[:i] // without its place among equal ones
+	}
+	switch o.Kind {
+	case "winner":
+		return name + " won a select"
+	case "loser":
+		return name + " lost a select, and was cancelled"
+	case "empty":
+		return fmt.Sprintf("%s had no result in %s", name, count(int(o.Count), "poll"))
+	case "failure":
+		return name + " failed or was cancelled"
+	case "result":
+		return "asyncio received " + name
+	case "timer":
+		return fmt.Sprintf("an asyncio timer of %s fired %s", cmp.Or(strings.Trim(name, "-"), "a task"), count(int(o.Count), "time"))
+	case "now":
+		return "now() returned " + timeText(o.At)
+	case "sleep":
+		length, _ := strconv.ParseInt(strings.TrimPrefix(name, "last "), 10, 64)
+		return fmt.Sprintf("slept from %s for %s", timeText(o.At), shortDuration(time.Duration(length)*time.Millisecond))
+	case "call":
+		return "a call with a memo option was answered by " + name
+	case "done":
+		return "a checkpoint completed a call"
+	}
+	return o.Kind + " " + name
+}
+
+// confirmForgetting warns if running a step again would forget a failure that it has handled, and
+// asks on a terminal. With keptIfStrict, a strict run needs neither.
+func (a *app) confirmForgetting(ctx context.Context, c *client.Client, workspace string, e execution, yes, keptIfStrict bool, remedy string) error {
+	doc, err := c.StepObservations(ctx, workspace, e.run, strconv.Itoa(max(e.step, 1)))
+	if err != nil || doc.Value.HandledFailure == "" {
+		return nil // an older node has no observations, and the request itself reports other errors
+	}
+	if doc.Value.Strict && keptIfStrict {
+		a.say("%s. The run is strict, so that failure stays. --keep-failures=false runs the step again.", doc.Value.HandledFailure)
+		return nil
+	}
+	a.say("warning: %s. If that step succeeds now, the workflow takes its other path as well.%s", doc.Value.HandledFailure, remedy)
+	if yes || a.terminalInput() == nil {
+		return nil
+	}
+	return a.askUser("continue")
+}

@@ -1,0 +1,37 @@
+package api
+
+import (
+	"net/http"
+	"strconv"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// stepObservations answers with what a step of a durable run would replay.
+func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) error {
+	v, run, err := s.seenRun(w, r)
+	if err != nil {
+		return err
+	}
+	number, _ := strconv.Atoi(r.PathValue("step")) // there is no step 0
+	latest := run.latest(v, number)
+	if latest == nil {
+		return notFound("step", r.PathValue("step"))
+	}
+	h := scheduler.HistorySoFar(v, latest)
+	doc := client.StepObservations{Observations: []client.Observation{}, HandledFailure: h.Forgotten, Strict: h.Strict}
+	for _, o := range h.Observations {
+		shown := client.Observation{Kind: string(o.Kind), Subject: o.Key}
+		switch o.Kind {
+		case state.ObservedNow, state.ObservedSleep:
+			shown.At = o.Value / 1000
+		case state.ObservedEmpty, state.ObservedTimer:
+			shown.Count = o.Value
+		}
+		doc.Observations = append(doc.Observations, shown)
+	}
+	writeJSON(w, http.StatusOK, doc)
+	return nil
+}
