@@ -68,7 +68,16 @@ func (d *decision) cancel(e *state.Execution, reason string) {
 	if root := d.spawned(last); root != nil {
 		d.cancelRun(root, reason)
 	}
-	d.cancelBelow(firstAttempt(&d.View, e).ID(), last.Attempt)
+	first := firstAttempt(&d.View, e)
+	if d.Run(e.Run).Durable { // after a rerun, it continues steps that earlier attempts have called
+		for before := range earlier(&d.View, first) {
+			if before.Lap != e.Lap {
+				break
+			}
+			first = before
+		}
+	}
+	d.cancelBelow(first.ID(), last.Attempt)
 }
 
 // cancelRun ends the run of a root that was called, with a sweep of its own: whichever attempt is open in its workspace,

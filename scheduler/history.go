@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 
@@ -83,6 +84,11 @@ type placedCall struct {
 	at position
 }
 
+// first returns the execution that the call was answered with.
+func (c placedCall) first() string {
+	return state.ExecutionID{Run: c.Run, Step: c.Number, Attempt: 1}.String()
+}
+
 // replay works out a history by going through the attempts of a step in order.
 type replay struct {
 	v           *state.View
@@ -95,11 +101,14 @@ type replay struct {
 	effects     []position   // of all calls and prompts, in order
 	forgotten   string
 	suspensions int
+	// asOf is when the attempt began that is being worked out. What has happened since must not
+	// change what it replayed.
+	asOf int64
 }
 
 // replayFor returns the state at the start of an attempt.
 func replayFor(v *state.View, e *state.Execution) *replay {
-	r := &replay{v: v, strict: v.Run(e.Run).Strict, workflow: e.Step == 1, skipped: map[int64]bool{}}
+	r := &replay{v: v, strict: v.Run(e.Run).Strict, workflow: e.Step == 1, skipped: map[int64]bool{}, asOf: math.MaxInt64}
 	attempts := []*state.Execution{e}
 	for before := range v.AttemptsBefore(e.ID()) {
 		if before.Lap != e.Lap {
@@ -121,8 +130,9 @@ func replayFor(v *state.View, e *state.Execution) *replay {
 func (r *replay) add(e *state.Execution) {
 	known := len(r.effects)
 	for s := range r.v.Children(e.ID()) {
-		at := position{e.Attempt, s.Request}
-		r.calls, r.effects = append(r.calls, placedCall{s, at}), append(r.effects, at)
+		if at := (position{e.Attempt, s.Request}); s.Item == nil { // whether an item gets a step depends on timing
+			r.calls, r.effects = append(r.calls, placedCall{s, at}), append(r.effects, at)
+		}
 	}
 	for in := range r.v.InputsOf(e.ID()) {
 		r.effects = append(r.effects, position{e.Attempt, in.Request})
@@ -164,7 +174,8 @@ func (r *replay) callsBefore(at position) int {
 
 // restart applies what is forgotten between two attempts.
 func (r *replay) restart(before, next *state.Execution) {
-	r.forgotten = ""
+	r.forgotten, r.asOf = "", cmp.Or(next.AssignedAt, math.MaxInt64)
+	defer func() { r.asOf = math.MaxInt64 }()
 	switch {
 	case next.ReplaysFrom > 0:
 	case before.Result != nil && before.Result.Type == state.ResultSuspended && before.Result.Retry == next.Attempt:
@@ -192,20 +203,34 @@ func (r *replay) forget(drop func(placedObservation) bool) {
 // keep, failures stay if calls were made after them.
 func (r *replay) retry(keep bool) {
 	losers := map[string]bool{} // cancelling them was a decision, not a failure
+	uncaught := map[string]bool{}
 	r.forget(func(o placedObservation) bool {
+		if o.Kind == state.ObservedUncaught {
+			uncaught[o.Key] = true
+			return true
+		}
 		if o.Kind == state.ObservedLoser {
-			losers[o.Key] = r.outcome(o.Key) == state.ResultCancelled && !ranAgain(r.v, o.Key)
+			losers[o.Key] = r.outcome(o.Key) == state.ResultCancelled && !ranAgain(r.v, o.Key, r.asOf)
 			return !losers[o.Key]
 		}
 		return o.Kind == state.ObservedCall
 	})
+	handled := map[string]bool{}
+	for _, o := range r.observed {
+		if o.Kind == state.ObservedFailure && r.influenced(o) && !uncaught[o.Key] {
+			handled[o.Key] = true
+		}
+	}
 	cut := slices.IndexFunc(r.observed, func(o placedObservation) bool {
-		return r.unsuccessful(o) && !losers[o.Key] && !(keep && r.influenced(o) && !ranAgain(r.v, o.Key))
+		handle := o.handle()
+		return r.unsuccessful(handle) && !losers[handle] && !(keep && handled[handle] && !ranAgain(r.v, handle, r.asOf))
 	})
 	if cut >= 0 {
 		first := r.observed[cut]
-		if r.influenced(first) {
-			r.forgotten = r.describe(first)
+		if i := slices.IndexFunc(r.observed[cut:], func(o placedObservation) bool {
+			return r.unsuccessful(o.handle()) && !losers[o.handle()] && (handled[o.Key] || o.Kind == state.ObservedEmpty && r.influenced(o))
+		}); i >= 0 {
+			r.forgotten = r.describe(r.observed[cut+i])
 		}
 		r.calls = r.calls[:r.callsBefore(first.at)]
 		n, _ := slices.BinarySearchFunc(r.effects, first.at, position.compare)
@@ -218,26 +243,41 @@ func (r *replay) retry(keep bool) {
 		timed := o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow
 		return !r.influenced(o) && (timed || o.Kind == state.ObservedSleep && !r.workflow)
 	})
-	// Calls without a memo key are made again, and a handle of a step that runs again is a new argument.
-	r.calls = slices.DeleteFunc(r.calls, func(c placedCall) bool { return c.MemoKey == "" || refersToCalls(c.Step) })
+	// Failed calls and those without a memo key are made again, and their handles are new arguments.
+	r.calls = slices.DeleteFunc(r.calls, func(c placedCall) bool {
+		return c.MemoKey == "" || refersToCalls(c.Step) || r.unsuccessful(c.first())
+	})
 }
 
-// unsuccessful reports whether an observation is about something that a retry runs again.
-func (r *replay) unsuccessful(o placedObservation) bool {
-	if o.Kind != state.ObservedFailure && o.Kind != state.ObservedEmpty {
-		return false
+// handle returns the execution, input or failed stream that an observation is about, or "".
+func (o placedObservation) handle() string {
+	switch o.Kind {
+	case state.ObservedFailure, state.ObservedEmpty, state.ObservedWinner:
+		return o.Key
+	case state.ObservedResult:
+		name, _, _ := strings.Cut(o.Key, " ")
+		if _, ok := state.ParseExecutionID(name); ok {
+			return name
+		}
 	}
-	if _, stream := state.ParseStreamID(o.Key); stream {
+	return ""
+}
+
+// unsuccessful reports whether a handle names something that a retry runs again.
+func (r *replay) unsuccessful(handle string) bool {
+	if _, stream := state.ParseStreamID(handle); stream {
 		return true
 	}
-	outcome := r.outcome(o.Key)
+	outcome := r.outcome(handle)
 	return outcome != state.ResultNone && outcome != state.ResultValue
 }
 
 // outcome returns how an execution has ended. It is ResultNone while it runs, and for an input.
 func (r *replay) outcome(handle string) state.ResultType {
 	if id, ok := state.ParseExecutionID(handle); ok {
-		return cmp.Or(Outcome(r.v, id), &state.Result{}).Type
+		if last := Last(r.v, id); last != nil && last.Result != nil && last.CompletedAt <= r.asOf {
+			return last.Result.Type
+		}
 	}
 	return state.ResultNone
 }
@@ -267,14 +307,16 @@ func (r *replay) describe(o placedObservation) string {
 	return text
 }
 
-// ranAgain reports whether a person has rerun or repaired the step of an execution since.
-func ranAgain(v *state.View, execution string) bool {
+// ranAgain reports whether the step of an execution was rerun or repaired afterwards, up to a time.
+func ranAgain(v *state.View, execution string, until int64) bool {
 	id, _ := state.ParseExecutionID(execution)
 	e := v.Execution(id)
 	if e == nil {
 		return false
 	}
-	return v.LatestAttempt(id.StepID()).Attempt != lastAttempt(v, e).Attempt
+	id.Attempt = lastAttempt(v, e).Attempt + 1
+	next := v.Execution(id)
+	return next != nil && next.CreatedAt <= until
 }
 
 func (r *replay) history() *History {
@@ -284,12 +326,16 @@ func (r *replay) history() *History {
 			h.Observations = append(h.Observations, o.Observation)
 		}
 	}
+	latest := map[string]int{} // a call that was made again has several steps
 	for _, c := range r.calls {
-		if ranAgain(r.v, state.ExecutionID{Run: c.Run, Step: c.Number, Attempt: 1}.String()) {
+		latest[c.MemoKey] = c.Number
+	}
+	for _, c := range r.calls {
+		if ranAgain(r.v, c.first(), r.asOf) {
 			break // it may have another result now, which leads to other calls
 		}
-		// With same_node=True, the key names the node. Whether an item gets a step depends on timing.
-		if !strings.Contains(c.MemoKey, " ") && c.Item == nil {
+		// With same_node=True, the key names the node.
+		if !strings.Contains(c.MemoKey, " ") && (c.MemoKey == "" || latest[c.MemoKey] == c.Number) {
 			h.Calls = append(h.Calls, RecordedCall{c.Number, c.Target})
 		}
 	}

@@ -41,7 +41,7 @@ func (d *decision) replayed(parent *state.Execution, r *SubmitStep, key string, 
 		if outcome := Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue {
 			continue
 		}
-		if first := firstAttempt(&d.View, e); d.answeredSince(first, parent) && !ranAgain(&d.View, first.ID().String()) {
+		if first := firstAttempt(&d.View, e); d.answeredSince(first, parent) && !ranAgain(&d.View, first.ID().String(), d.now) {
 			return first
 		}
 	}

@@ -169,6 +169,8 @@ type Answer struct {
 	Repeated bool   `codec:"wr,omitempty"`
 	// Replaces is the number of an earlier step for the same call, which the new one runs again.
 	Replaces int `codec:"rp,omitempty"`
+	// New reports that no earlier attempt of the caller has made the call, in a durable run.
+	New bool `codec:"nw,omitempty"`
 	// Calls answer ReadCalls.
 	Calls *Calls `codec:"cl,omitempty"`
 }

@@ -141,6 +141,15 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	if r.Replay.OnlyRecorded && replaces == 0 && key != "" && !r.SameNode && item == nil {
 		return Answer{}, refuse(CodeNewCall, "no earlier attempt has made this call")
 	}
+	if own && !stands {
+		again, err := d.reenter(parent, r, replaces, requires)
+		if err != nil {
+			return Answer{}, err
+		}
+		if again != nil {
+			return d.hit(parent, r, again), nil
+		}
+	}
 	run.Steps++
 	step := &state.Step{
 		Run: run.ID, Number: run.Steps, Module: r.Module, Target: r.Target, Type: r.Type, Parent: parent.ID().String(),
@@ -161,7 +170,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		d.queue(first, step.Delay)
 	}
 	answer := childAnswer(step)
-	answer.Replaces = replaces
+	answer.Replaces, answer.New = replaces, replaces == 0 && r.Replay.Call != "" && item == nil
 	return d.recordCall(parent, r, answer), nil
 }
 

@@ -65,6 +65,8 @@ func observationText(o client.Observation) string {
 		return fmt.Sprintf("%s had no result in %s", name, count(int(o.Count), "poll"))
 	case "failure":
 		return name + " failed or was cancelled"
+	case "uncaught":
+		return "the failure of " + name + " was not handled"
 	case "result":
 		return "asyncio received " + name
 	case "timer":

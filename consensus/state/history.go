@@ -49,6 +49,9 @@ const (
 	ObservedSleep ObservationKind = "sleep"
 	// ObservedFailure: the step saw the handle or stream Key fail, or cancelled it.
 	ObservedFailure ObservationKind = "failure"
+	// ObservedUncaught: the step ended without handling the failure of Key. The calls after that
+	// failure came from other threads or coroutines.
+	ObservedUncaught ObservationKind = "uncaught"
 	// ObservedLoser: the execution Key lost a select, and was cancelled for it.
 	ObservedLoser ObservationKind = "loser"
 	// ObservedCall: Call, which has a memo option, was answered with the execution Key.

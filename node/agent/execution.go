@@ -276,7 +276,9 @@ func (e *execution) Result(r pyexec.Result) {
 		e.a.mu.Lock()
 		e.failedItems = r.FailedItems
 		e.a.mu.Unlock()
-		e.warnIfDiverged(result.Type == state.ResultValue)
+		if !result.Lost() { // else the next attempt may still make the recorded calls
+			e.warnIfDiverged(result.Type == state.ResultValue)
+		}
 		e.report(result)
 	})
 }

@@ -72,14 +72,12 @@ func (d *divergence) expects(c *call) bool {
 	return n > 0
 }
 
-// match reports whether a step was a recorded call that had not been made yet.
-func (d *divergence) match(step int) bool {
-	target, ok := d.unmatched[step]
-	if ok {
+// match notes that a step has been called, if it is a recorded one.
+func (d *divergence) match(step int) {
+	if target, ok := d.unmatched[step]; ok {
 		delete(d.unmatched, step)
 		d.byTarget[target]--
 	}
-	return ok
 }
 
 // firstUnmatched returns the step of the oldest recorded call of some targets that was not made, or 0.
@@ -111,9 +109,9 @@ func (e *execution) callLocked(c *call) {
 			h.held = append(h.held, c)
 		} else if id, ok := state.ParseExecutionID(p.Answer.ExecutionID); ok {
 			h.callsOf[p.Answer.ExecutionID] = append(h.callsOf[p.Answer.ExecutionID], c.Replay.Call)
-			if !h.match(id.Step) && !h.match(p.Answer.Replaces) && h.expects(c) {
-				h.suspect = true
-			}
+			h.match(id.Step)
+			h.match(p.Answer.Replaces)
+			h.suspect = h.suspect || p.Answer.New && h.expects(c)
 		}
 		e.releaseLocked()
 		e.a.mu.Unlock()

@@ -14,6 +14,8 @@ from _thread import RLock, _count
 from collections import deque
 from contextvars import ContextVar
 
+from coflux._stack import stack
+
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
@@ -46,13 +48,17 @@ uses_checkpoints = False
 class History:
     """The observations of one execution. Any thread may use it."""
 
-    def __init__(self, context: Context, given: dict[str, Any]) -> None:
+    def __init__(self, context: Context, given: dict[str, Any], code: object) -> None:
         self._context = context
+        self._code = code  # of the step's function
         self._lock = RLock()
         self._next_id: int = given["next_id"]
         self._unsent: list[Observation] = []
         self._recorded: dict[tuple[str, str], deque[Observation]] = {}
         self._losers: set[str] = set()  # of the latest select, until something else is observed
+        self._unhandled: set[str] = set()  # failures that no call has reacted to
+        self._witnesses: dict[FrameType, list[str]] = {}  # the frames that saw them
+        self._called_since_failure = False
         self._turns: Turns | None = None
         self._threads = _count()
         self._requests = 0  # calls and prompts
@@ -113,6 +119,27 @@ class History:
                 self.add(kind, name)
             else:
                 self._replay(kind, name)
+            if kind == "failure":
+                self._unhandled.add(name)
+                for frame in stack():
+                    self._witnesses.setdefault(frame, []).append(name)
+
+    def raising(self) -> None:
+        """Notes that the function ends with an exception, and which failures it has not handled."""
+        with self._lock:
+            if self._called_since_failure:
+                self._unsent += [{"kind": "uncaught", "key": name, "request": self._context.channel.next_request} for name in self._unhandled]
+                self.flush()
+
+    def _note_handling(self) -> None:
+        """Notes which failures a call may be a reaction to. Other threads and coroutines just go on."""
+        frames = stack()
+        if sys.exc_info()[0] is not None or any(frame.f_code is self._code for frame in frames):
+            self._unhandled.clear()
+            self._witnesses.clear()
+        for frame in frames:
+            self._unhandled.difference_update(self._witnesses.pop(frame, ()))
+        self._called_since_failure = bool(self._unhandled)
 
     def cancelled(self, keys: list[Key]) -> None:
         """Notes a cancellation. A rerun undoes it, unless it merely ended a race."""
@@ -215,6 +242,8 @@ class History:
             if method not in ("submit_execution", "submit_input"):
                 return self._context.channel.request(method, params)
             self._requests += 1
+            if self._unhandled and "item" not in params:
+                self._note_handling()
             if self._expects_calls and self.maps:
                 params["ahead"], params["continues_map"] = sorted({*self.maps}), continues_map.get()
             if (turns := self.turns) is None:

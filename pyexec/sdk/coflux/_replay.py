@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from coflux._history import History
 from coflux._imported import Watcher
+from coflux._parameters import unwrapped
 
 TYPE_CHECKING = False
 
@@ -29,7 +30,7 @@ def begin(context: Context, target: Target[..., Any], given: dict[str, Any]) -> 
         if target.strict:
             raise RuntimeError(f"strict=True cannot be enforced: {reason}")
         return
-    context.history = history = History(context, given)
+    context.history = history = History(context, given, getattr(unwrapped(target.fn), "__code__", None))
     if context.is_workflow and history.strict != target.strict:
         history.strict = target.strict
         history.flush({"strict": target.strict})

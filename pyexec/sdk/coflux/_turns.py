@@ -8,9 +8,9 @@ noted with the line that every frame was at, and _loops says which lines a write
 from __future__ import annotations
 
 import contextvars
-import os
-import sys
 from _thread import RLock, get_ident
+
+from coflux._stack import stack
 
 TYPE_CHECKING = False
 
@@ -21,8 +21,6 @@ if TYPE_CHECKING:
 
     from coflux._channel import Channel
     from coflux._loops import Block
-
-_HERE = os.path.dirname(os.path.abspath(__file__)) + os.sep
 
 # The frames that last read each checkpoint. An asyncio task inherits them from its creator, because
 # its own stack does not show the loop that it belongs to.
@@ -56,7 +54,7 @@ class Turns:
 
     def request(self, method: str, params: dict[str, object]) -> int:
         """Sends a call or a prompt, and notes where it was made."""
-        frames = _stack()
+        frames = stack()
         params["site"] = site = " ".join(f"{frame.f_code.co_name}:{frame.f_lineno}" for frame in frames[:3]) or "?"
         event = Event("call", 0, site)
         if self._note(event, frames):
@@ -67,15 +65,15 @@ class Turns:
 
     def observed(self, number: int) -> bool:
         """Notes an observation, and reports whether its turn is already complete."""
-        return self._note(Event("observation", number), _stack())
+        return self._note(Event("observation", number), stack())
 
     def mapped(self, number: int) -> bool:
         """Notes a map, and reports whether its turn is already complete."""
-        return self._note(Event("map", number), _stack())
+        return self._note(Event("map", number), stack())
 
     def ends_turn(self) -> bool:
         """Reports whether the code is behind the write that completed the current turn."""
-        return self._in_tail(_stack())
+        return self._in_tail(stack())
 
     def until_next_checkpoint(self, number: int) -> None:
         """Drops an observation with the next turn that is completed."""
@@ -91,7 +89,7 @@ class Turns:
             self._collectors.pop(owner, None)
 
     def read(self, name: str) -> None:
-        frames = _stack()
+        frames = stack()
         with self._lock:
             self._in_tail(frames)
             for frame in frames:
@@ -106,7 +104,7 @@ class Turns:
         records: list[dict[str, Any]] = []
         inherited = False
         with self._lock:
-            for frame in reversed(_stack()):
+            for frame in reversed(stack()):
                 reads = self._reads.get((frame.f_code, name), set())
                 if reads or inherited:
                     blocks, inherited = _loops.blocks(frame.f_code, frame.f_lineno, frozenset(reads), inherited)
@@ -167,14 +165,3 @@ def _done(event: Event) -> dict[str, Any]:
     if event.kind == "map":
         return {"kind": "done", "call": f"map {event.number}"}
     return {"kind": "done" if event.kind == "call" else "skip", "value": event.number}
-
-
-def _stack() -> list[FrameType]:
-    """Returns the frames of the user's code in this thread or asyncio task, the innermost first."""
-    frames = []
-    frame: FrameType | None = sys._getframe(1)
-    while frame is not None and frame.f_globals.get("__name__") not in ("asyncio.events", "coflux._execute"):
-        if not frame.f_code.co_filename.startswith((_HERE, "<frozen")):
-            frames.append(frame)
-        frame = frame.f_back
-    return frames

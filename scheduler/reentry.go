@@ -1,0 +1,101 @@
+package scheduler
+
+import (
+	"cmp"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// reenter repeats a failed call of a durable run as another attempt of its step, if that step has
+// made calls of its own. A new step, or a new run for a child workflow, would repeat those that
+// succeeded. It returns nil if the call needs a new step.
+func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, requires state.Tags) (*state.Execution, error) {
+	call := d.LatestAttempt(state.StepID{Run: parent.Run, Number: number})
+	if call == nil || r.Replay.Call == "" || call.Workspace != parent.Workspace || d.underCancel(call) {
+		return nil, nil
+	}
+	step := *d.Step(call.ID().StepID())
+	if outcome := Outcome(&d.View, call.ID()); outcome == nil || outcome.Type == state.ResultValue || step.Recurrent || step.Edited || step.Type != r.Type {
+		return nil, nil
+	}
+	inner := call // the attempt that ran the function
+	if root := d.spawned(call); root != nil {
+		inner = d.LatestAttempt(root.ID().StepID())
+	}
+	if inner.Workspace != parent.Workspace || !d.Run(inner.Run).Durable || !d.hasCalled(inner) {
+		return nil, nil
+	}
+	begun := d.Execution(state.ExecutionID{Run: parent.Run, Step: parent.Step, Attempt: cmp.Or(parent.ReplaysFrom, parent.Attempt)})
+	keep := begun.KeepsFailures || d.Run(parent.Run).Strict && !begun.ForgetsFailures
+	if !keep && compensated(&d.View, inner) {
+		d.record(parent, &Observed{Warning: step.Target + " made calls after the failure that ended it, perhaps to undo its work. " +
+			"So it starts afresh, and its completed calls run again."})
+		return nil, nil
+	}
+	if err := setOptions(&step, r.Options); err != nil {
+		return nil, err
+	}
+	step.Requires, step.Streams = requires, r.Streams
+	d.Put(&step)
+	next := d.attemptFor(parent, &step, call)
+	if inner == call {
+		next.KeepsFailures, next.ForgetsFailures = keep, begun.ForgetsFailures
+		d.queue(next, step.Delay)
+		return next, nil
+	}
+	if outcome := Outcome(&d.View, inner.ID()); outcome != nil && outcome.Type != state.ResultValue { // else a person has rerun it already
+		inner = d.attemptFor(parent, d.Step(inner.ID().StepID()), inner)
+		inner.KeepsFailures, inner.ForgetsFailures = keep, begun.ForgetsFailures
+		d.queue(inner, step.Delay)
+	}
+	next.Wait = state.WaitNone
+	d.end(next, &state.Result{Type: state.ResultSpawned, Link: inner.ID().String()}, nil, 0)
+	return next, nil
+}
+
+// attemptFor returns the attempt after latest, with the code that a new step of the caller would get.
+func (d *decision) attemptFor(caller *state.Execution, s *state.Step, latest *state.Execution) *state.Execution {
+	e := d.newAttempt(s, latest.Workspace, latest.Attempt+1, latest.Tier)
+	e.Lap, e.Expects = latest.Lap, expectsAfter(latest)
+	if d.renew(e); d.has(caller, s.Module) {
+		e.Code = caller.Code
+	}
+	return e
+}
+
+// hasCalled reports whether any attempt of a step has made a call or asked a question.
+func (d *decision) hasCalled(e *state.Execution) bool {
+	for attempt := range d.Attempts(e.ID().StepID()) {
+		for range d.Children(attempt.ID()) {
+			return true
+		}
+		for range d.InputsOf(attempt.ID()) {
+			return true
+		}
+	}
+	return false
+}
+
+// compensated reports whether a step went on to make calls after the last failure that it saw, and
+// all of those succeeded: it has cleaned up and then raised.
+func compensated(v *state.View, e *state.Execution) bool {
+	r := replayFor(v, e)
+	r.add(e)
+	for i := len(r.observed) - 1; i >= 0; i-- {
+		o := r.observed[i]
+		if o.Kind == state.ObservedUncaught {
+			return false
+		}
+		if o.Kind != state.ObservedFailure || r.skipped[o.ID] || !r.unsuccessful(o.Key) {
+			continue
+		}
+		later := r.calls[r.callsBefore(o.at):]
+		for _, c := range later {
+			if r.outcome(v.LatestAttempt(c.ID()).ID().String()) != state.ResultValue {
+				return false
+			}
+		}
+		return len(later) > 0
+	}
+	return false
+}
