@@ -1,9 +1,12 @@
 package scheduler
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -71,13 +74,54 @@ func (i *batchItem) row() *state.Item {
 	return &state.Item{Batch: i.batch.Step, Index: i.Index}
 }
 
+// timeoutSetting matches the timeout in a batch's second argument, see _mapping.py.
+var timeoutSetting = regexp.MustCompile(`, ?"timeout", ?[0-9.e+-]+`)
+
+// formerKey returns the memo key that a call of a durable map had before the task's retries or
+// timeout were changed, or "". Ordinary calls keep their key after such a change.
+func (d *decision) formerKey(parent *state.Execution, r *SubmitStep, item *batchItem, key string) string {
+	if item != nil && !item.failed() {
+		return item.key()
+	}
+	if r.Items == 0 || len(r.Arguments) != 2 {
+		return ""
+	}
+	run, settings := d.Run(parent.Run), timeoutSetting.ReplaceAll(r.Arguments[1].Data, nil)
+	for e := range earlier(&d.View, parent) {
+		if e.Code == parent.Code && e.Files == parent.Files {
+			continue // so a mere resume searches nothing
+		}
+		for s := range d.Children(e.ID()) {
+			if s.Items != r.Items || s.Target != r.Target || len(s.Arguments) != 2 || !bytes.Equal(timeoutSetting.ReplaceAll(s.Arguments[1].Data, nil), settings) {
+				continue
+			}
+			before := *r
+			before.Arguments = []state.Value{r.Arguments[0], s.Arguments[1]}
+			if s.MemoKey != key && s.MemoKey == strings.Replace(key, d.memoKey(run, parent, r), d.memoKey(run, parent, &before), 1) {
+				return s.MemoKey
+			}
+		}
+	}
+	return ""
+}
+
 // failureStands reports whether an item's failure is the answer for its caller. It is not if the
-// caller was retried, rerun or repaired after the batch had ended: then the item runs again.
+// caller was retried, rerun or repaired after the batch had ended, or has called suspend(): then
+// the item runs again, like any step that has failed.
 func (d *decision) failureStands(i *batchItem, parent *state.Execution) bool {
 	if !i.failed() {
 		return false
 	}
-	since := d.begunBy(parent)
+	since := parent
+	for before := retriedBy(&d.View, since); before != nil; before = retriedBy(&d.View, since) {
+		if since.ReplaysFrom == 0 && !(before.Result.Lost() && d.Step(since.ID().StepID()).Durable) {
+			break
+		}
+		since = before
+	}
+	if since.KeepsFailures && i.Unrecorded {
+		return true // the history has only the failures of steps
+	}
 	caller, _ := state.ParseExecutionID(d.Step(i.batch.ID().StepID()).Parent)
 	return caller.Attempt >= since.Attempt || i.batch.CompletedAt > since.CreatedAt
 }

@@ -121,8 +121,10 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		if found == nil {
 			found = d.memoised(parent, key, own, arguments)
 		}
-		if found == nil && !item.failed() && item.key() != "" { // the task may have had no retries before
-			found = d.memoised(parent, item.key(), own, arguments)
+		if found == nil && own {
+			if former := d.formerKey(parent, r, item, key); former != "" {
+				found = d.memoised(parent, former, own, arguments)
+			}
 		}
 		if found != nil {
 			if own {

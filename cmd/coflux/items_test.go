@@ -102,7 +102,7 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 	see(0, "22", "", "runs", "result", id)
 
 	id, other := fail("shop/bill"), fail("shop/bill")
-	fixed := strings.Replace(billing, "n in (1, 4)", "n == 4", 1)
+	fixed := strings.NewReplacer("n in (1, 4)", "n == 4", "@task", "@task(timeout=600)").Replace(billing) // batches name their timeout
 	see(1, "charge(1)", "1", "fix", id, "--dir", dir)
 	see(2, "no local result", "", "fix", id, "--dir", dir, "--done", "--use-local-result")
 	see(1, "down", "1", "fix", id+":1", "--dir", dir)

@@ -303,7 +303,7 @@ func batchBehind(doc *client.Run, s *client.Step) *client.Step {
 		if _, e := batch.Latest(); e == nil || e.FailedItems == 0 {
 			continue
 		}
-		if strings.HasSuffix(own.Type, ".ExecutionTimeout") && strings.HasPrefix(own.Message, batch.Target+" took longer") {
+		if strings.HasSuffix(own.Type, ".ExecutionTimeout") && strings.Contains(own.Message, ": "+batch.Target+" took longer") {
 			return batch // a timeout has no frames
 		}
 		if first := firstIndex(batch); batch.Target == target && first <= index && index < first+batch.Items {

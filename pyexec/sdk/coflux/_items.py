@@ -63,10 +63,14 @@ class FailedItems:
         """Reports a failure, without waiting for the answer."""
         unrecorded = self.full
         self._count += 1
-        if unrecorded and _context.current().execution_id.endswith(":1"):  # a first attempt is no rerun
+        if unrecorded and _is_first_attempt():  # which is no rerun
             return FailedItem(batch, failure, None)
         item = {"batch": batch, "index": index, "failure": failure, "unrecorded": unrecorded}
         return FailedItem(batch, failure, submit(self._target, args, type="item", item=item))
+
+
+def _is_first_attempt() -> bool:
+    return _context.current().execution_id.endswith(":1")
 
 
 def submit(target: Target[..., Any], args: tuple[Any, ...], **params: object) -> _handles.Execution[Any]:

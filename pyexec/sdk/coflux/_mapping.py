@@ -48,6 +48,7 @@ MEMORY = 128 << 20  # bytes that these take, about
 BATCH = 10_000  # items in a step
 SECONDS = 1.0  # that a batch is to take
 LONGEST = 3.0  # times as long, it begins no further call
+REFILL = 30.0  # seconds that a later attempt waits for a generator to fill a batch as it did before
 GRACE = 2.0  # seconds that a map which raises waits for its other batches, to give their failed items steps
 MANY = 1000  # After so many steps batches take longer and longer, because each step takes some kB on each node until the run is over.
 
@@ -105,9 +106,10 @@ class Mapping:
         self._ended = False  # no more steps are submitted
         self._left = False  # the loop was left before its end, so the other results are not wanted
         self._direct = all(hasattr(iterable, "__len__") for iterable in iterables)
-        if self._sizes is not None and not (self._direct and min(map(len, iterables), default=0) <= STEPS):  # type: ignore[arg-type]
+        if self._direct and min(map(len, iterables), default=0) <= STEPS:  # type: ignore[arg-type]
+            self._sizes = None
+        if self._sizes is not None:
             self._context.lonely()  # as the sizes are in a checkpoint
-            self._shared = self._begin(self._sizes)
         self._widen(STEPS)
         if not self._direct:  # its items may take their time, while results are there already
             start_new_thread(context.run, (self._submit, True))
@@ -177,6 +179,8 @@ class Mapping:
         self._taken += len(items)
         token = _history.continues_map.set(part.first > 0)
         try:
+            if part.first == 0 and self._sizes is not None:
+                self._shared = self._begin(self._sizes, items[0])
             self._start(part, self._target if self._ordinary else None)
             if self._context.history is not None and part.first == 0:
                 self._context.history.maps.append(self._target.name)
@@ -197,11 +201,14 @@ class Mapping:
             part.problem = problem
             self._arrived.put(None if problem is None else part)
 
-    def _cut(self) -> None:
+    def _cut(self, waited: float) -> None:
         """Makes a step of what was taken, because more items take their time. Each that follows has a step until many come at once again."""
         with self._turn:
             if self._sizes is None or not self._lot or not self._arrived.empty():
                 return
+            if self._made < self._sizes.inherited and waited < REFILL:
+                return  # a smaller batch would not find the result of the one that an earlier attempt has made
+            self._sizes.inherited = 0
             known = [entry for entry in self._sizes.get()[:-1] if entry[0] < self._made]
             self._settled = self._made + 1 + KNOWN
             self._sizes.set((*known, (self._made, len(self._lot)), (self._made + 1, 1), self._settled))
@@ -231,8 +238,9 @@ class Mapping:
         self._size, self._ordinary = abs(size), size == ORDINARY
         self._settled = next((start for start, _ in known[:-1] if start > self._made), known[-1])
 
-    def _begin(self, sizes: Sizes) -> bool:
+    def _begin(self, sizes: Sizes, first: tuple[Any, ...]) -> bool:
         """Decides whether the first steps are batches, and keeps that with the sizes."""
+        sizes.load(f"{self._target.module}/{self._target.name}", first)
         known = sizes.get()
         if len(known) == 1 and (_script.seconds() > QUICK or "gpu" in self._target.needs):  # GPUs are chosen before the import
             known = ((0, 1), STEPS)
@@ -281,11 +289,13 @@ class Mapping:
     def _next(self) -> _Part | None:
         if self._direct:
             self._submit(wait=False)
+        waited = 0.0
         while not self._parts:
             try:
                 part = self._arrived.get(timeout=None if self._direct or self._sizes is None else SECONDS)
             except Empty:
-                self._cut()
+                waited += SECONDS
+                self._cut(waited)
                 continue
             if part is None:
                 self._arrived.put(None)  # for the next thread that asks

@@ -1,8 +1,17 @@
-"""The sizes of the batches that map() and imap() have made, for a caller that is called again."""
+"""The sizes of the batches that map() and imap() have made, for a caller that is called again.
+
+A later attempt has to make the same batches to find their results. It may start its maps in another
+order, or skip some, so a map is recognized by its target and its first item.
+
+Checkpoints hold numbered slots: {slot: sizes, owner: slot}. An owner is a hash of the target and
+the first item, and the map's position in the execution. Version 0.1.0 wrote no owners, and used the
+position as the slot.
+"""
 
 from __future__ import annotations
 
 from _thread import allocate_lock
+from itertools import islice
 
 from coflux import _checkpoints, _context
 
@@ -15,7 +24,10 @@ if TYPE_CHECKING:
 SHARE = 50
 MAPS = 5000
 
+_PREFIX = "_maps"
+
 _turn = allocate_lock()  # held while one of those that share a checkpoint changes it
+_claimed: set[int] = set()  # the slots of the maps of this execution
 
 
 class Sizes:
@@ -23,15 +35,73 @@ class Sizes:
 
     def __init__(self) -> None:
         context = _context.current()
-        self._number = context.maps if context.history is None else context.history.map_number(context.maps)
-        self._name = f"_maps{self._number // SHARE}"
-        context.maps = self._number + 1
+        with _turn:
+            if context.maps == 0:
+                _claimed.clear()  # the process may have run another execution
+            self._position = context.maps if context.history is None else context.history.map_number(context.maps)
+            context.maps = self._position + 1
+        self._owner = ""
+        self._slot: int | None = None
+        self._known: tuple[Any, ...] = (0,)
+        self.inherited = 0  # the steps for which an earlier attempt has chosen sizes
+
+    def load(self, target: str, first: tuple[Any, ...]) -> None:
+        """Reads the sizes that earlier attempts have used, given the arguments of the first call."""
+        from zlib import crc32
+
+        prefix = f"{crc32(ascii((target, _outline(first, 3))).encode()):x}."
+        self._owner = f"{prefix}{self._position}"
+        with _turn:
+            similar = {owner: slot for owner, slot in _owners() if owner.startswith(prefix) and slot not in _claimed}
+            self._slot = similar.get(self._owner, min(similar.values(), default=None))
+            if self._slot is not None:
+                _claimed.add(self._slot)
+            slot = self._position if self._slot is None else self._slot  # only the first item may have changed
+            self._known = (0,) if self._slot is None and slot in _claimed else _shared(slot).get(slot, (0,))
+        self.inherited = self._known[-1]
+        if self.inherited and self._owner not in similar:
+            self.set(self._known)
 
     def get(self) -> tuple[Any, ...]:
-        found: tuple[Any, ...] = _checkpoints.read(self._name, {}).get(self._number, (0,))
-        return found
+        return self._known
 
     def set(self, known: tuple[Any, ...]) -> None:
         """Returns when they are committed."""
         with _turn:
-            _checkpoints.store(self._name, {**_checkpoints.read(self._name, {}), self._number: known})
+            if self._slot is None:
+                self._slot = self._free_slot()
+                _claimed.add(self._slot)
+            others = {key: value for key, value in _shared(self._slot).items() if value != self._slot}
+            _checkpoints.store(f"{_PREFIX}{self._slot // SHARE}", {**others, self._slot: known, self._owner: self._slot})
+            self._known = known
+
+    def _free_slot(self) -> int:
+        """Returns a slot that no other map has. The search is short, so that a step with endless attempts reuses slots."""
+        nearby = range(self._position, min(self._position + SHARE, MAPS))
+        return next((slot for slot in nearby if slot not in _shared(slot).values()), self._position)
+
+
+def _shared(slot: int) -> dict[Any, Any]:
+    """Returns the checkpoint that has a slot."""
+    found: dict[Any, Any] = _checkpoints.read(f"{_PREFIX}{slot // SHARE}", {})
+    return found
+
+
+def _owners() -> list[tuple[str, int]]:
+    """Returns the owner of each slot that has one, with the slot."""
+    names = [name for name in list(_context.current().checkpoints) if name.startswith(_PREFIX) and name[len(_PREFIX) :].isdigit()]
+    return [(key, slot) for name in names for key, slot in _checkpoints.read(name, {}).items() if isinstance(key, str)]
+
+
+def _outline(value: object, depth: int) -> object:
+    """Returns a small part of a value that is the same in every process."""
+    if type(value) is str or type(value) is bytes:
+        return value[:200]
+    if type(value) is int:
+        return value % (1 << 64)
+    if depth and isinstance(value, (list, tuple)):
+        return [_outline(part, depth - 1) for part in value[:8]]
+    fields = value if isinstance(value, dict) else vars(value) if hasattr(type(value), "__dataclass_fields__") and hasattr(value, "__dict__") else None
+    if depth and fields is not None:
+        return [_outline(pair, depth) for pair in islice(fields.items(), 8)]
+    return type(value).__name__

@@ -12,7 +12,7 @@ import time
 import unittest
 
 import coflux as cf
-from coflux import _batch, _codec, _mapping, _script, _sizes
+from coflux import _batch, _codec, _items, _mapping, _script, _sizes
 from engine import EngineTest, Refusal, outcome
 
 
@@ -25,6 +25,13 @@ def double(x):
 def picky(x):
     if x == 100:
         raise ValueError("no")
+    return x
+
+
+@cf.task
+def even(x):
+    if x % 2:
+        raise ValueError("odd")
     return x
 
 
@@ -95,10 +102,16 @@ class MapTest(EngineTest):
         super().setUp()
         self.calls = {}  # params of submissions, by id
         self.results = {}  # by id: what select answers instead
+        self.reported = []  # params of the submissions of failed items
+        self.item_answer = None  # answers those, in place of running the item again
         self.pace = 0.001  # seconds that each item is said to take
         self.answers.update(submit_execution=self.submit, select=self.select, flush=lambda params: None)
 
     def submit(self, params):
+        if params["type"] == "item":
+            self.reported.append(params)
+            if self.item_answer:
+                return self.item_answer(params)
         reply = self.submitted(params)
         self.calls[reply["execution_id"]] = params
         return reply
@@ -233,6 +246,80 @@ class MapTest(EngineTest):
         again = [call for call in self.calls.values() if "items" not in call]
         self.assertEqual([(call["arguments"][0]["value"], call["retries"]["limit"], call["delay"]) for call in again], [(100, 1, 1000)])
 
+    def failure_stands(self, params):
+        return {**self.submitted(params), "execution_id": params["item"]["batch"]}
+
+    def again(self):
+        """Begins another attempt, and returns the arguments of the calls of the previous one."""
+        made = sorted(str(call["arguments"]) for call in self.calls.values())
+        self.calls.clear()
+        self.context.checkpoints = {name: value for params in self.sent("checkpoint_update") for name, value in params["set"].items()}
+        self.context.maps = 0
+        return made
+
+    def test_a_map_that_raises_reports_the_failed_items_of_all_batches(self):
+        self.item_answer = self.failure_stands
+        with self.assertRaisesRegex(ValueError, "odd"):
+            even.map([0, 1, 2, 2, 3, 3], chunksize=2)
+        self.assertEqual([(call["item"]["index"], call["arguments"][0]["value"]) for call in self.reported], [(1, 1), (4, 3), (5, 3)])
+
+    def test_an_item_gives_the_result_of_its_step(self):
+        self.results["R:3:1"] = outcome(value="repaired")
+        self.assertEqual(even.map([0, 1], chunksize=2), [0, "repaired"])
+
+    def test_an_older_leader_refuses_failed_items(self):
+        def refuse(params):
+            raise Refusal("submit_error", 'target type "item" is neither task nor workflow')
+
+        self.item_answer = refuse
+        with self.assertRaisesRegex(ValueError, "odd"):
+            even.map([1, 3], chunksize=2)
+        self.context.settle()
+
+    def test_only_some_of_many_failures_get_a_step(self):
+        self.item_answer = self.failure_stands
+        self.addCleanup(setattr, _items, "_is_first_attempt", _items._is_first_attempt)
+        for asked in (_items.MAX_RECORDED, 150):
+            self.reported.clear()
+            found = even.map(range(300), chunksize=50, return_exceptions=True)
+            self.assertEqual([isinstance(each, ValueError) for each in found], [False, True] * 150)
+            self.assertEqual(len(self.reported), asked)
+            self.assertEqual(sum(not call["item"]["unrecorded"] for call in self.reported), _items.MAX_RECORDED)
+            _items._is_first_attempt = lambda: False
+
+    def test_maps_keep_their_batches_in_another_order(self):
+        self.pace = 0.01
+        double.map(range(400))
+        self.pace = 0.004
+        double.map(range(1000, 1600))
+        first = self.again()
+        double.map(range(1000, 1600))
+        self.pace = 0.01
+        double.map(range(400))
+        self.assertEqual(self.again(), first)
+
+    def test_sizes_without_an_owner_are_found(self):
+        self.context.checkpoints = {"_maps0": _codec.serialize({0: ((64, 17), 96)}, self.directory.name)}
+        double.map(range(64 + 34))
+        self.assertEqual([call["items"] for call in self.batches()], [17, 17])
+
+    def test_a_generator_that_is_slower_the_second_time_makes_the_same_batches(self):
+        cuts, cut = threading.Semaphore(0), _mapping.Mapping._cut
+
+        def items():
+            yield from range(70)
+            for _ in range(2):
+                cuts.acquire(timeout=20)
+            yield from range(70, 98)
+
+        self.addCleanup(setattr, _mapping.Mapping, "_cut", cut)
+        self.addCleanup(setattr, _mapping, "SECONDS", _mapping.SECONDS)
+        _mapping.Mapping._cut = lambda mapping, waited: (cut(mapping, waited), mapping._lot and cuts.release())
+        _mapping.SECONDS = 0.01
+        self.context.checkpoints = {"_maps0": _codec.serialize({0: ((64, 17), 96)}, self.directory.name)}
+        self.assertEqual(len(list(double.imap(items()))), 98)
+        self.assertEqual([call["items"] for call in self.batches()], [17, 17])
+
     def test_exceptions_are_raised_or_returned(self):
         for number in range(2, 12):
             self.results[f"R:{number}:1"] = {"winner": 0, "status": "error", "error": {"type": "builtins.KeyError", "message": "x"}}
@@ -360,6 +447,9 @@ class BatchTest(EngineTest):
     def test_a_call_that_maps_many_items_has_a_step_of_its_own(self):
         self.assertEqual(self.run_batch([100], maps)["failures"], {0: {"status": "alone"}})
         self.assertEqual(self.sent("submit_execution"), [])
+
+    def test_a_repaired_item_is_not_called(self):
+        self.assertEqual(self.run_batch(["", "raises"], alone=[1])["failures"], {1: {"status": "alone"}})
 
     def test_no_call_begins_after_its_time(self):
         self.assertEqual(len(self.run_batch([""] * 5, seconds=0)["results"]), 1)
