@@ -97,8 +97,9 @@ func (d *decision) formerKey(parent *state.Execution, r *SubmitStep, item *batch
 			}
 			before := *r
 			before.Arguments = []state.Value{r.Arguments[0], s.Arguments[1]}
-			if s.MemoKey != key && s.MemoKey == strings.Replace(key, d.memoKey(run, parent, r), d.memoKey(run, parent, &before), 1) {
-				return s.MemoKey
+			former := strings.Replace(key, d.memoKey(run, parent, r), d.memoKey(run, parent, &before), 1)
+			if former, _ = d.resolveAlias(run, parent, &before, former); former == s.MemoKey && former != key {
+				return former
 			}
 		}
 	}
