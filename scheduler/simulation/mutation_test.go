@@ -167,7 +167,7 @@ var mutations = []planted.Bug{
 	{"cache: a call waits for what waits for it", "", "scheduler/cache.go", "d.waitsFor(x, e)", "false"},
 	{"cache: what is being cancelled stands in", "", "scheduler/cache.go", "d.underCancel(x) || ", ""},
 	{"cache: what failed stands in", "", "consensus/state/tables.go", "e.CacheKey != \"\" && (e.Result == nil || e.Result.Type == ResultValue)", "e.CacheKey != \"\""},
-	{"cache: the version does not matter", "", "scheduler/cache.go", "argumentsKey(namespace, c.Version,", "argumentsKey(namespace, \"\","},
+	{"cache: the version does not matter", "", "scheduler/cache.go", "s.Target), c.Version,", "s.Target), \"\","},
 	{"cache: further attempts use it", "", "scheduler/spawn.go", "id.Attempt == 1 && ", ""},
 	{"cache: delayed calls do not use it", "", "scheduler/timers.go", "d.nowDue(e.ID())", ""},
 	{"spawn: cancellation in progress ends at the run", "", "scheduler/cancel.go", "parent = r.Parent", "_ = r"},
