@@ -89,6 +89,16 @@ func (d *decision) finish(e *state.Execution, result *state.Result) {
 	if result.Type == state.ResultAbandoned && result.Reason != "" && d.unprotected(e) {
 		result.Reason += "; retries=, or durable=True of the workflow, would have had it tried again"
 	}
+	if result.Lost() && d.Step(e.ID().StepID()).Durable && e.Step == 1 && streamed(&d.View, e) {
+		const why = "; the workflow is not resumed, because it has opened a stream. Open streams in tasks"
+		if result.Error == nil {
+			result.Reason += why
+		} else {
+			explained := *result.Error
+			explained.Message += why
+			result.Error = &explained
+		}
+	}
 	next, delay := d.follow(e, result)
 	if next != nil && result.Type != state.ResultRecurred {
 		next.Expects = expectsAfter(e)

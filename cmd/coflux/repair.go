@@ -227,6 +227,9 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, wor
 		for cause := step; cause != nil; cause = causeOf(&doc.Value, cause) {
 			step = cause
 		}
+		if writer := streamBehind(&doc.Value, step); writer != nil {
+			return brokenStep{Step: writer, run: run}, nil
+		}
 		if batch := batchBehind(&doc.Value, step); batch != nil {
 			return brokenStep{Step: batch, run: run, itemWithoutStep: true}, nil
 		}
@@ -272,6 +275,31 @@ func causeOf(doc *client.Run, s *client.Step) *client.Step {
 		}
 	}
 	return nil
+}
+
+// stepFrame matches the name of the traceback frame that names the step an exception came from.
+var stepFrame = regexp.MustCompile(`, step (\w+:\d+), on node `)
+
+// streamBehind returns the step whose stream has raised the error that a step has passed on, or nil.
+// That step counts as completed, because its result was the stream.
+func streamBehind(doc *client.Run, s *client.Step) (writer *client.Step) {
+	own := failureOf(s).Error
+	if own == nil {
+		return nil
+	}
+	for _, frame := range own.Frames {
+		if frame.File != "" || frame.Name == nil {
+			continue
+		}
+		if m := stepFrame.FindStringSubmatch(*frame.Name); m != nil && doc.Steps[m[1]] != nil {
+			for _, stream := range doc.Steps[m[1]].Streams {
+				if stream.State == "errored" {
+					writer = doc.Steps[m[1]]
+				}
+			}
+		}
+	}
+	return writer
 }
 
 // itemFrame matches the name of the traceback frame of an item that has no step of its own.

@@ -116,7 +116,7 @@ var documented = map[string]string{
 	"crash-task task_streams":         "ExecutionCrashed",
 	"drain task_streams":              "Execution(Crashed|Abandoned)",
 	"drain task_same_node":            firstTwice, // its files are on the other node
-	"crash-workflow workflow_streams": "the process ended without a result",
+	"crash-workflow workflow_streams": "not resumed, because it has opened a stream",
 	"drain workflow_streams":          "abandoned",
 
 	"crash-task workflow_durable":     "ExecutionCrashed",
@@ -128,13 +128,6 @@ var documented = map[string]string{
 	"archive workflow_durable":        firstTwice,
 	"repair workflow_durable":         "refused: the workflow is not durable",
 	"fix workflow_durable":            "refused: .* would run again",
-}
-
-// knownBugs is like documented, for outcomes that are wrong. Both commands address the workflow
-// instead of the task whose stream has failed.
-var knownBugs = map[string]string{
-	"repair task_streams": `\[\[first 1\] \[second 1\]\]`,
-	"fix task_streams":    "belongs to a run",
 }
 
 const firstTwice = `\[\[first 1\] \[first 1\] \[second 1\] \[third 1\]\]`
@@ -150,7 +143,7 @@ func TestOptionsAgainstOperations(t *testing.T) {
 			operations[operation](x)
 			x.each((*pair).check)
 			for _, p := range x.pairs {
-				want := documented[operation+" "+p.name] + knownBugs[operation+" "+p.name]
+				want := documented[operation+" "+p.name]
 				if want == "" && p.problem != "" || !regexp.MustCompile(want).MatchString(p.problem) {
 					t.Errorf("%s: got %q, want %q\n%s", p.name, p.problem, want, p.ledger.text())
 				}

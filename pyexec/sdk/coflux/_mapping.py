@@ -242,7 +242,9 @@ class Mapping:
         """Decides whether the first steps are batches, and keeps that with the sizes."""
         sizes.load(f"{self._target.module}/{self._target.name}", first)
         known = sizes.get()
-        if len(known) == 1 and (_script.seconds() > QUICK or "gpu" in self._target.needs):  # GPUs are chosen before the import
+        # Only the decision for batches is stored, so a later attempt of a durable run must not come to another one.
+        resumed = (self._context.history is not None or self._context.no_history) and not self._context.execution_id.endswith(":1")
+        if len(known) == 1 and (_script.seconds() > QUICK and not resumed or "gpu" in self._target.needs):  # GPUs are chosen before the import
             known = ((0, 1), STEPS)
             sizes.set(known)
         return bool(known[0] == (0, 1))
