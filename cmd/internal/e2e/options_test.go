@@ -98,7 +98,7 @@ var operations = map[string]func(*matrix){
 		x.nodes[0].said("", "history", "set", "--archive-after", "1s")
 		await(x.t, patience, func() string {
 			if got, want := x.packedRuns(x.nodes[0]), len(x.pairs)+2; got != want { // with upstream and handler
-				return fmt.Sprintf("%d runs are archived, want %d", got, want)
+				return fmt.Sprintf("%d runs are archived, want %d\n%s", got, want, x.nodes[0].cli("runs", "list", "--limit", "100"))
 			}
 			return ""
 		})
@@ -122,7 +122,6 @@ var documented = map[string]string{
 	"crash-task workflow_durable":     "ExecutionCrashed",
 	"crash-workflow workflow_durable": "the process ended without a result",
 	"drain workflow_durable":          "(?i)abandoned",
-	"suspend workflow_durable":        "give the task memo=True",
 	"rerun workflow_durable":          firstTwice,
 	"cancel workflow_durable":         firstTwice,
 	"archive workflow_durable":        firstTwice,

@@ -53,7 +53,9 @@ def work(ledger: str, name: str) -> str | None:
 
 
 def result(ledger: str, call: coflux.Execution[Any]) -> Any:
-    with coflux.suspense() if find(ledger, "operation", "suspend") else contextlib.nullcontext():
+    # A workflow that is not durable would make its calls again. Only its task suspends.
+    suspends = find(ledger, "operation", "suspend") and not ledger.endswith("workflow_durable")
+    with coflux.suspense() if suspends else contextlib.nullcontext():
         value = call.result()
     return "".join(value) if isinstance(value, coflux.Stream) else value
 
