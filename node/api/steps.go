@@ -59,6 +59,7 @@ type shortStep struct {
 	WaitedMs  int64             `json:"waitedMs,omitempty"` // of step 1: for how long nothing of the run was done, as in the list of runs
 	Items     int               `json:"items,omitempty"`    // how many calls it makes, one after the other, if it is a batch of task.map()
 	Item      *client.BatchItem `json:"item,omitempty"`     // set if it stands for an item that was in a batch before
+	Replaces  int               `json:"replaces,omitempty"` // the number of a failed step for the same call, which a rerun has made again
 	Uses      []int             `json:"uses,omitempty"`     // the numbers of steps whose results are among its arguments, at most 100
 	Attempts  []shortAttempt    `json:"attempts"`           // the latest one last
 	// Streams that it writes, by id: open, paused, or why they have ended.
@@ -219,7 +220,7 @@ var streamHandle = regexp.MustCompile(`"type": ?"stream", ?"id": ?"([^"]+)"`)
 func newShortStep(v *state.View, run seenRun, s *state.Step, why reasons) shortStep {
 	doc := shortStep{Module: s.Module, Target: s.Target, Items: s.Items, Item: newBatchItem(s), Uses: usesOf(s), Attempts: []shortAttempt{}, Streams: map[string]string{}}
 	if parent, ok := state.ParseExecutionID(s.Parent); ok {
-		doc.Parent = parent.Step
+		doc.Parent, doc.Replaces = parent.Step, replacedBy(v, s, parent)
 	}
 	if s.Items == 0 {
 		doc.Arguments = brief.Label(s.Arguments)
@@ -241,6 +242,20 @@ func newShortStep(v *state.View, run seenRun, s *state.Step, why reasons) shortS
 		doc.WaitedMs = archive.WaitedOf(v, run.Run, max(run.CreatedAt, doc.RerunAt), scheduler.Last(v, last.ID()))
 	}
 	return doc
+}
+
+// replacedBy returns the number of the latest earlier step that has failed for the same call, or 0.
+func replacedBy(v *state.View, s *state.Step, parent state.ExecutionID) int {
+	caller := v.Execution(parent)
+	if s.MemoKey == "" || parent.Attempt == 1 || caller == nil {
+		return 0
+	}
+	for e := range v.Failed(s.Run, caller.Workspace, s.MemoKey) {
+		if e.Step < s.Number {
+			return e.Step
+		}
+	}
+	return 0
 }
 
 func newShortAttempt(v *state.View, e *state.Execution, why reasons) shortAttempt {

@@ -1,6 +1,9 @@
 package e2e
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 const batched = `
 from coflux import task, workflow
@@ -16,7 +19,7 @@ def inverses():
     return inverse.map(range(10), chunksize=2)
 `
 
-// TestItemsThatFailInBatches are counted where the steps are shown, although those are completed.
+// TestItemsThatFailInBatches are counted where the steps are shown, and get steps of their own.
 func TestItemsThatFailInBatches(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -27,11 +30,53 @@ func TestItemsThatFailInBatches(t *testing.T) {
 	m.ready()
 	run := submitted(n, "batched/inverses")
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
-	page.shows("2 items of a map failed within batches", "× 10 in 5 steps · 2 items failed")
+	page.shows("The same error in 2 of 10 inverse calls, first in inverse(0)", "× 10 in 7 steps · 2 items failed")
 	n.said("2 items failed within batches", "runs", "inspect", run, "--no-wait")
 	page.eval(`window.confirm = (text) => { window.asked = text; return false; }; document.querySelector(".actions .primary").click()`)
 	page.is("true", `/5 steps that succeeded will run once more/.test(window.asked)`)
 	n.said("", "submit", "batched/inverses", "--delay", "3600", "--no-wait")
 	page.eval(`location.hash = "#/schedules"`)
 	page.shows("inverses (once)")
+}
+
+const durableBatches = `
+from coflux import task, workflow
+
+
+@task()
+def inverse(number):
+    return 12 // number
+
+
+@workflow(durable=True)
+def inverses():
+    return sum(inverse.map([1, 0, 2, 3, 4, 6], chunksize=2))
+`
+
+// TestRepairOfAnItemInTheWebUI retries a failed item, and then gives it a result.
+func TestRepairOfAnItemInTheWebUI(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	chromium(t)
+	m := newMesh(t)
+	m.write("batched.py", durableBatches)
+	n := m.add("--repo", "batched")
+	m.ready()
+	page := openTab(t, "http://"+n.host()+"/#/run/"+submitted(n, "batched/inverses"))
+	click := func(label string) {
+		t.Helper()
+		button := fmt.Sprintf(`[...document.querySelectorAll("button")].find((b) => b.textContent === %q && !b.disabled)`, label)
+		page.is("true", "!!"+button)
+		page.eval(button + ".click()")
+	}
+	page.shows("In inverse(0), step 5")
+	click("Retry from failure")
+	page.shows("× 6 in 5 steps", "In inverse(0), step 6")
+	click("Show the step")
+	page.shows("item 1 of a map, first called in step 2")
+	click("Hand in the result…")
+	page.is("true", `!!document.getElementById("repair-result")`)
+	page.eval(`{ const input = document.getElementById("repair-result"); input.value = "100"; input.dispatchEvent(new Event("input")) }`)
+	click("Hand it in")
+	page.shows("Completed in", "127", "× 6 in 5 steps")
 }

@@ -66,7 +66,10 @@ class FailedItems:
         if unrecorded and _is_first_attempt():  # which is no rerun
             return FailedItem(batch, failure, None)
         item = {"batch": batch, "index": index, "failure": failure, "unrecorded": unrecorded}
-        return FailedItem(batch, failure, submit(self._target, args, type="item", item=item))
+        try:
+            return FailedItem(batch, failure, submit(self._target, args, type="item", item=item))
+        except (OSError, TypeError, ValueError):  # the arguments cannot be sent any more, such as a file that was removed
+            return FailedItem(batch, failure, None)
 
 
 def _is_first_attempt() -> bool:

@@ -57,7 +57,7 @@ function Cause({ workspace, run, step, like, same, all, model, choose }) {
   const others = step.number === 1 ? [...model.steps.values()].slice(1) : [];
   const inBatches = others.reduce((n, s) => n + s.failedItems, 0);
   const mended = others.filter((s) => s.state === "completed" && s.attempts.length > 1 && s.last.createdAt > step.to).length;
-  const where = inBatches > 0 ? `${count(inBatches, "item")} of a map failed within batches. The log names each of them.` : mended > 0 ? "Before steps were run again" : same > 1 ? `The same error in ${same} of ${count(all, `${step.name} step`)}, first in ${step.call}` : step.number === 1 ? "In the workflow itself" : `In ${step.call}, step ${step.number}`;
+  const where = inBatches > 0 ? `${count(inBatches, "item")} of a map failed within batches. The log names each of them.` : mended > 0 ? "Before steps were run again" : same > 1 ? `The same error in ${same} of ${count(all, `${step.name} ${step.fromBatch ? "call" : "step"}`)}, first in ${step.call}` : step.number === 1 ? "In the workflow itself" : `In ${step.call}, step ${step.number}`;
   return html`<div class=${`answer ${status}`}><div>
       <h2>${title}</h2>
       ${error ? html`<p class="quiet">${where}</p>` : html`<p>${cancelled ? clock(step.to) : reason}</p>`}

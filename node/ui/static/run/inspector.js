@@ -8,6 +8,7 @@ import { useLack } from "../rights.js";
 import { href } from "../router.js";
 import { clock, count, duration } from "../text.js";
 import { html, useState } from "../view.js";
+import { stands } from "./causes.js";
 import { outcome, useDetails } from "./details.js";
 import { mayForget } from "./handled.js";
 import { times } from "./model.js";
@@ -21,7 +22,7 @@ const LISTED = 20; // streams
 function representative(item, time) {
   if (!item.steps) return item;
   const took = (s) => (s.from ? (s.to || time) - s.from : 0);
-  return item.steps.find((s) => s.state === "failed" || s.state === "abandoned") ?? item.steps.reduce((a, b) => (took(b) > took(a) ? b : a));
+  return item.steps.find(stands) ?? item.steps.reduce((a, b) => (took(b) > took(a) ? b : a));
 }
 
 export function Inspector({ workspace, run, path, model, item }) {
@@ -39,9 +40,10 @@ export function Inspector({ workspace, run, path, model, item }) {
     ${step.attempts.slice(-20).map((a) => html`<${Attempt} key=${a.number} attempt=${a} used=${(going ?? doc)?.executions[a.number]?.used} />`)}
     ${problem && html`<p class="problem">${problem}</p>`}
     ${(going ?? doc) && html`<${Details} doc=${going ?? doc} />`}
-    ${step.state === "failed" && html`<h3>Debug it on your machine</h3><${Copyable} text=${`coflux fix ${run}:${step.number}`} />`}
-    ${step.over && html`<${Again} workspace=${workspace} run=${run} step=${step} />`}
-    ${(going ?? doc) && html`<${Repair} key=${step.number} workspace=${workspace} run=${run} step=${step} doc=${going ?? doc} />`}
+    ${step.replacedBy && html`<p class="quiet">A rerun has made this call again, as step ${step.replacedBy}.</p>`}
+    ${step.state === "failed" && !step.replacedBy && html`<h3>Debug it on your machine</h3><${Copyable} text=${`coflux fix ${run}:${step.number}`} />`}
+    ${step.over && !step.replacedBy && html`<${Again} workspace=${workspace} run=${run} step=${step} />`}
+    ${(going ?? doc) && !step.replacedBy && html`<${Repair} key=${step.number} workspace=${workspace} run=${run} step=${step} doc=${going ?? doc} />`}
   </section>`;
 }
 

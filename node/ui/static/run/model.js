@@ -62,6 +62,8 @@ export class Model {
       const known = Boolean(step);
       if (!known) this.steps.set(Number(number), step = new Step(Number(number)));
       step.take(short);
+      const replaced = this.steps.get(short.replaces);
+      if (replaced) replaced.replacedBy = step.number;
       const parent = this.steps.get(step.parent);
       if (!parent) continue;
       if (!known) parent.children.push(step);
