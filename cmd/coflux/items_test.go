@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 const billing = `import dataclasses
@@ -32,6 +35,10 @@ def total(n):
 @workflow(durable=True)
 def bill(n):
     return total(n)
+
+@workflow(durable=True)
+def many(n):
+    raise charge.map([1] * 101, chunksize=101, return_exceptions=True)[-1]
 
 @workflow
 def plain(n):
@@ -92,9 +99,14 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 	run(t, host, "deploy", shop)
 
 	id := fail("shop/bill")
+	answer = "n\n"
+	see(1, "is a batch", "", "runs", "rerun", id+":2")
 	see(1, "down", "1", "runs", "rerun", id)
 	see(0, "charge, runs with the other arguments", "10", "runs", "repair", id, "--arg", "1=10")
 	see(0, "12", "", "runs", "result", id)
+
+	id = fail("shop/many")
+	see(2, "no step of its own", "", "runs", "repair", id, "--value", "20")
 
 	id = fail("shop/plain")
 	see(2, "would run again", "", "runs", "repair", id, "--value", "20")
@@ -143,5 +155,20 @@ func TestKeepsChange(t *testing.T) {
 		if got := keepsChange(tt.before, tt.repaired, tt.next); got != tt.want {
 			t.Errorf("%s: got %v", tt.name, got)
 		}
+	}
+}
+
+// A timeout has no traceback that would name its item.
+func TestBatchBehindATimeout(t *testing.T) {
+	t.Parallel()
+	var doc client.Run
+	if err := json.Unmarshal([]byte(`{"steps": {
+		"R:1": {"stepNumber": 1, "executions": {"1": {"children": [{"stepId": "R:2"}], "result": {"type": "error",
+			"error": {"type": "coflux._errors.ExecutionTimeout", "message": "execution timed out: slow took longer than its timeout of 1s"}}}}},
+		"R:2": {"stepNumber": 2, "target": "slow", "items": 4, "executions": {"1": {"failedItems": 1}}}}}`), &doc); err != nil {
+		t.Fatal(err)
+	}
+	if got := batchBehind(&doc, doc.Steps["R:1"]); got != doc.Steps["R:2"] {
+		t.Errorf("got %+v", got)
 	}
 }

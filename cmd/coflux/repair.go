@@ -70,7 +70,7 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 	}
 	if found.itemWithoutStep {
 		return &hintError{fmt.Errorf("run %s has failed because of an item in step %s, a batch of %s, and that item has no step of its own to repair", found.run, found.id(), found.Target),
-			fmt.Sprintf("'coflux runs rerun %s' runs the failed items again, each in its own step. Only a durable workflow keeps the results of the others. To repair the workflow itself, name it: %[1]s:1", found.run)}
+			fmt.Sprintf("'coflux runs rerun %s' runs the failed items again, each in its own step, if all nodes have version 0.2.0 or newer. Only a durable workflow keeps the results of the others. To repair the workflow itself, name it: %[1]s:1", found.run)}
 	}
 	r := client.RepairRequest{Step: found.id(), Note: o.note, Alone: o.alone}
 	did := "Step %s, %s, has the result that you gave."

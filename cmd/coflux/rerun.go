@@ -68,6 +68,9 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		return fmt.Errorf("%q names an attempt: give RUN or RUN:STEP", args[0])
 	}
 	e.step = max(e.step, 1) // the workflow
+	if err := a.confirmBatch(ctx, c, workspace, e, o.yes); err != nil {
+		return err
+	}
 	if !o.keepFailures {
 		if err := a.confirmForgetting(ctx, c, workspace, e, o.yes, !o.flags.Changed("keep-failures"), " With --keep-failures, it stays failed."); err != nil {
 			return err
@@ -102,6 +105,27 @@ func (o *runsRerunOptions) again(ctx context.Context, c *client.Client, workspac
 		given.KeepFailures = &o.keepFailures
 	}
 	return c.RerunWith(ctx, workspace, step, given)
+}
+
+// confirmBatch warns before a batch runs again in which only some items have failed. On a terminal
+// it asks, and returns an error if the user declines.
+func (a *app) confirmBatch(ctx context.Context, c *client.Client, workspace string, e execution, yes bool) error {
+	if e.step == 1 {
+		return nil
+	}
+	doc, err := c.Run(ctx, workspace, e.run)
+	step := doc.Value.Steps[e.stepID()]
+	if err != nil || step == nil {
+		return nil // the rerun itself reports what is wrong
+	}
+	if _, x := step.Latest(); x == nil || x.FailedItems == 0 || x.FailedItems >= step.Items {
+		return nil
+	}
+	a.say("warning: step %s is a batch, so its items that have succeeded run again, too. 'coflux runs rerun %s' runs only the failed items of a durable workflow.", e.stepID(), e.run)
+	if yes || a.terminalInput() == nil {
+		return nil
+	}
+	return a.askUser("run the whole batch again")
 }
 
 // waitStep waits until a step is over that was run again, from the attempt on that e names, and shows its outcome.

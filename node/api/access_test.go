@@ -235,6 +235,10 @@ func TestTokensOverHTTP(t *testing.T) {
 	if rep := ask(s, "POST", "/api/submit_workflow", exact, as(root)...); rep.Code != 200 {
 		t.Errorf("an administrator may not send an object: %s", rep.Body)
 	}
+	result := `{"workspaceId":"` + w + `","stepId":"R:1","resultValue":"{\"data\":1,\"exact\":\"gASILg==\"}"}`
+	if rep := ask(s, "POST", "/api/repair_step", result, as(made.Token)...); rep.Code != 403 || !strings.Contains(rep.Body.String(), "Python object") {
+		t.Errorf("an object as the result of a repair: %s", rep.Body)
+	}
 	list := decodeReply[map[string]client.Token](t, ask(s, "GET", "/topics/tokens", "", as(root)...))
 	ci := list[made.TokenID]
 	if len(list) != 2 || *ci.Name != "ci" || ci.Role != "submit" || !slices.Equal(ci.Workspaces, []string{"default"}) || *ci.ExpiresAt != 4000000000 || ci.CreatedBy.ExternalID != rootID {

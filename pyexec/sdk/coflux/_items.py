@@ -12,6 +12,7 @@ from coflux import _checkpoints, _context, _handles
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
     from typing import Any
 
     from coflux._target import Target
@@ -25,6 +26,7 @@ class FailedItem:
 
     def __init__(self, batch: str, failure: dict[str, Any], handle: _handles.Execution[Any] | None) -> None:
         self._batch, self._failure, self.handle = batch, failure, handle
+        self.refusal = ""
 
     def has_step(self) -> bool:
         """Waits for the scheduler's answer, and reports whether the item has a step."""
@@ -32,8 +34,9 @@ class FailedItem:
             try:
                 if self.handle.id == self._batch:
                     self.handle = None
-            except RuntimeError:  # an older leader refuses the call
+            except RuntimeError as exc:
                 self.handle = None
+                self.refusal = str(exc)
         return self.handle is not None
 
     def result(self) -> Any:
@@ -53,6 +56,7 @@ class FailedItems:
     def __init__(self, target: Target[..., Any]) -> None:
         self._target = target
         self._count = 0
+        self._warned = False
 
     @property
     def full(self) -> bool:
@@ -70,6 +74,14 @@ class FailedItems:
             return FailedItem(batch, failure, submit(self._target, args, type="item", item=item))
         except (OSError, TypeError, ValueError):  # the arguments cannot be sent any more, such as a file that was removed
             return FailedItem(batch, failure, None)
+
+    def settle(self, items: Iterable[FailedItem]) -> None:
+        """Waits for the answers, because a refusal that nobody has read would fail the caller."""
+        for item in items:
+            if not item.has_step() and item.refusal and not self._warned:
+                self._warned = True
+                why = "the leader runs a version before 0.2.0" if '"item"' in item.refusal else item.refusal
+                _context.current().log(4, f"Failed items of {self._target.name} cannot be rerun or repaired alone: {why}", {})
 
 
 def _is_first_attempt() -> bool:

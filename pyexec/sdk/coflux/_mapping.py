@@ -380,8 +380,7 @@ class Mapping:
             for position, failure in failures.items()
             if self._is_final(failure)
         }
-        for item in failed.values():
-            item.has_step()  # a refusal that nobody has read would fail the caller
+        self._failed.settle(failed.values())
         return failed
 
     def _report_rest(self) -> None:

@@ -275,6 +275,8 @@ class MapTest(EngineTest):
         with self.assertRaisesRegex(ValueError, "odd"):
             even.map([1, 3], chunksize=2)
         self.context.settle()
+        self.context.ask("flush", {})
+        self.assertEqual(["before 0.2.0" in line["template"] for line in self.sent("log")], [True])
 
     def test_only_some_of_many_failures_get_a_step(self):
         self.item_answer = self.failure_stands
