@@ -224,7 +224,11 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, wor
 		case failureOf(step) == nil:
 			return brokenStep{}, &hintError{fmt.Errorf("run %s has not failed", run), fmt.Sprintf("name one of its steps, as in %s:2. 'coflux runs inspect %[1]s' shows them", run)}
 		}
-		for cause := step; cause != nil; cause = causeOf(&doc.Value, cause) {
+		for {
+			cause, certain := causeOf(&doc.Value, step)
+			if cause == nil || !certain && batchBehind(&doc.Value, step) != nil {
+				break
+			}
 			step = cause
 		}
 		if writer := streamBehind(&doc.Value, step); writer != nil {
@@ -258,7 +262,9 @@ func failureOf(s *client.Step) *client.Result {
 }
 
 // causeOf is the call of a failed step whose failure it has passed on, nil if it has failed by itself.
-func causeOf(doc *client.Run, s *client.Step) *client.Step {
+// Of several calls with that error, it is the one that the traceback names. It is not certain if the
+// traceback names none of them.
+func causeOf(doc *client.Run, s *client.Step) (cause *client.Step, certain bool) {
 	own := failureOf(s).Error
 	_, x := s.Latest()
 	for _, child := range x.Children {
@@ -269,12 +275,17 @@ func causeOf(doc *client.Run, s *client.Step) *client.Step {
 		switch r := failureOf(step); {
 		case r == nil:
 		case r.Error != nil && r.Error.Type == own.Type && r.Error.Message == own.Message:
-			return step
+			if slices.ContainsFunc(own.Frames, func(f client.Frame) bool {
+				return f.File == "" && f.Name != nil && strings.Contains(*f.Name+",", ", step "+child.StepID+",")
+			}) {
+				return step, true
+			}
+			cause = cmp.Or(cause, step)
 		case (r.Error == nil || r.Error.Type == "internal") && strings.HasPrefix(own.Type, "coflux."): // a timeout, a crash or a loss
-			return step
+			return cmp.Or(cause, step), true
 		}
 	}
-	return nil
+	return cause, false
 }
 
 // stepFrame matches the name of the traceback frame that names the step an exception came from.
