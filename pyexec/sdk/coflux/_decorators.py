@@ -127,7 +127,7 @@ def task(
     linger: the time for which threads and exit handlers may go on after the function has returned, at least 5 seconds and at most until the
         timeout. By default, the node's --linger says it.
     restart: whether a durable workflow calls the task again when its node or process is lost. With False, the workflow gets
-        ExecutionAbandoned, and a loss is not retried either.
+        ExecutionAbandoned or ExecutionCrashed, and a loss is not retried either.
     lease: the time for which the task may go on while its node is out of contact, before it is killed and given up. 0 means ten seconds if
         another attempt would follow, otherwise an hour. In its first five seconds, a task always has ten seconds.
     secrets: names of secrets that the function finds in os.environ. 'coflux secrets set' gives them to the mesh.
