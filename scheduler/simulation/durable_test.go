@@ -60,7 +60,7 @@ func (o *oracle) loses(e *oracleExec, r *state.Result, now int64) bool {
 	}
 	next := o.again(e, e.workspace, now, now)
 	next.before, next.losses, next.lap, e.retry, next.latest = e, e.losses, e.lap, next, now
-	e.resumed, next.later = true, ""
+	e.resumed, next.later, next.replays = true, "", e
 	o.collapse(next)
 	return true
 }

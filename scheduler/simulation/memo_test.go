@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -85,6 +86,30 @@ func (o *oracle) memoised(memo, workspace string, own bool) (ids []string) {
 	return ids
 }
 
+// standingFailures returns the failed calls with the memo that a resumed attempt must be given again.
+func (o *oracle) standingFailures(parent *oracleExec, memo string) (ids []string) {
+	for by := parent.replays; by != nil; by = by.replays {
+		answers := slices.Collect(maps.Values(by.hits))
+		for _, c := range by.children {
+			if attempt(c.id) == 1 {
+				answers = append(answers, c.id)
+			}
+		}
+		for _, id := range answers {
+			last := o.execs[id]
+			for last.retry != nil {
+				last = last.retry
+			}
+			_, result := o.outcome(id)
+			rerun := o.execs[fmt.Sprint(step(id), ":", attempt(last.id)+1)] != nil
+			if last.memo == memo && result != "" && !strings.HasPrefix(result, "value") && !rerun {
+				ids = append(ids, id)
+			}
+		}
+	}
+	return ids
+}
+
 // hit checks a call that may have been given what was there already; made tells whether it had to make a step instead.
 func (o *oracle) hit(parent *oracleExec, r *scheduler.SubmitStep, memo, answer string) (made bool, err error) {
 	own := r.Memo == nil && o.runDurable[runOf(parent.id)]
@@ -92,6 +117,9 @@ func (o *oracle) hit(parent *oracleExec, r *scheduler.SubmitStep, memo, answer s
 	if own {
 		for i, id := range found {
 			found[i] = o.first(id)
+		}
+		if failed := o.standingFailures(parent, memo); len(failed) > 0 {
+			found = failed
 		}
 	}
 	if len(found) == 0 {

@@ -90,8 +90,9 @@ type oracleExec struct {
 	// durable: it is resumed; losses in a row without progress, and the attempt with which its recurrence began.
 	durable, resumed bool
 	losses, lap      int
-	once, perished   bool // not called again when it is lost; it was lost
-	stopped          bool // its agent was told to end it, as it is suspended
+	once, perished   bool        // not called again when it is lost; it was lost
+	replays          *oracleExec // the interrupted attempt whose failed calls stay failed
+	stopped          bool        // its agent was told to end it, as it is suspended
 }
 
 func newOracle() *oracle {
@@ -268,6 +269,14 @@ func (o *oracle) cancel(e *oracleExec) {
 	}
 	for e.before != nil {
 		e = e.before
+	}
+	for n := attempt(e.id) - 1; n > 0 && o.runDurable[runOf(e.id)]; n-- { // it may continue their calls
+		if earlier := o.execs[fmt.Sprint(step(e.id), ":", n)]; earlier != nil && earlier.workspace == e.workspace {
+			if earlier.lap != e.lap {
+				break
+			}
+			earlier.doomBelow()
+		}
 	}
 	for ; e != nil; e = e.retry { // the attempts that follow each other are one call
 		if e.result == "" {
