@@ -1,0 +1,99 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+)
+
+// divergent has workflows that the generator of TestLedger never writes, because they are wrong.
+const divergent = `
+import os, uuid
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import coflux
+from coflux import task, workflow
+
+
+@task
+def transfer(account, reference):
+    return reference
+
+
+def crash_once(name):
+    marker = Path(__file__).with_name(name)
+    if not marker.exists():
+        marker.touch()
+        os.kill(os.getpid(), 9)
+
+
+@workflow(durable=True)
+def lenient():
+    transfer("4711", uuid.uuid4().hex)
+    crash_once("lenient")
+    return "done"
+
+
+@workflow(durable=True, strict=True)
+def strict():
+    try:
+        transfer("4711", uuid.uuid4().hex)
+    finally:
+        crash_once("strict")
+
+
+@workflow(durable=True, strict=True)
+def reordered():
+    resumed = Path(__file__).with_name("reordered").exists()
+    with ThreadPoolExecutor(3) as pool:
+        list(pool.map(transfer, "abc", ["new", "old", "older"] if resumed else []))
+        if not resumed:
+            transfer("b", "old"), transfer("c", "older")
+    crash_once("reordered")
+    return "done"
+
+
+@workflow(durable=True)
+def nap():
+    transfer("4711", "once")
+    coflux.suspend(0)
+
+
+@workflow(durable=True, strict=True)
+def sleeper():
+    transfer("4711", coflux.now().isoformat())
+    coflux.sleep("3d")
+`
+
+func TestDivergenceAndSleep(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	m := newMesh(t)
+	m.write("divergent.py", divergent)
+	n := m.add("--repo", "divergent")
+	m.ready()
+	inspect := func(name, want string) (run, text string) {
+		run = submitted(n, "divergent/"+name)
+		await(t, patience, func() string {
+			if text = n.cli("runs", "inspect", run).stdout; !strings.Contains(text, want) {
+				return name + " shows no " + want + ":\n" + text
+			}
+			return ""
+		})
+		return run, text
+	}
+	if _, text := inspect("lenient", `Result: "done"`); !strings.Contains(text, "warning: lenient is not deterministic") || !strings.Contains(text, "Argument 2 differs") {
+		t.Errorf("the run has no warning that names the argument:\n%s", text)
+	}
+	if run, _ := inspect("strict", "NondeterminismError"); len(m.document(n, run).Steps) != 2 {
+		t.Error("the strict run has started its new call")
+	}
+	if _, text := inspect("reordered", `Result: "done"`); strings.Contains(text, "warning") {
+		t.Errorf("calls that were only reordered got a warning:\n%s", text)
+	}
+	run, _ := inspect("nap", "use coflux.sleep()")
+	n.said(``, "runs", "cancel", run)
+
+	run, _ = inspect("sleeper", "1:2 divergent/sleeper") // the next attempt waits without a process
+	n.said(`(?s)now\(\) returned .*slept from .* for 3d`, "runs", "observations", run)
+}

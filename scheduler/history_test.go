@@ -1,0 +1,153 @@
+package scheduler
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// observe commits observations of an attempt, made before its request with the given number.
+func (r *rig) observe(execution string, request int64, list ...state.Observation) {
+	r.Helper()
+	for i := range list {
+		list[i].Request = request
+	}
+	r.ok(&SaveCheckpoints{Session: "S1", Execution: execution, Observed: &Observed{Number: request, List: list}})
+}
+
+// recorded makes a call as an agent that records a history does.
+func recorded(parent string, number int64, argument string) *SubmitStep {
+	c := call("S1", parent, number)
+	c.Arguments, c.Replay.Call = []state.Value{{Data: []byte(argument)}}, argument
+	return c
+}
+
+// historyOf returns the history of an attempt, and the kinds of its observations.
+func (r *rig) historyOf(execution string) (*History, string) {
+	r.Helper()
+	r.drain()
+	h := HistoryOf(r.store.View(), r.execution(execution))
+	var kinds []string
+	for _, o := range h.Observations {
+		kinds = append(kinds, string(o.Kind))
+	}
+	return h, strings.Join(kinds, " ")
+}
+
+func TestWhatAnAttemptReplays(t *testing.T) {
+	t.Parallel()
+	rerun := func(keep *bool) func(*rig, string) {
+		return func(r *rig, root string) {
+			r.ok(failed("S1", root, state.ResultError))
+			q := r.rerun(strings.TrimSuffix(root, ":1"))
+			q.KeepFailures = keep
+			r.ok(q)
+		}
+	}
+	const all = "now done failure sleep empty"
+	for _, tt := range []struct {
+		name      string
+		strict    bool
+		interrupt func(r *rig, root string)
+		kinds     string
+		calls     int
+		forgets   bool
+	}{
+		{"a loss", false, func(r *rig, root string) { r.ok(vanished("S1", root)) }, all, 3, false},
+		{"a sleep", false, func(r *rig, root string) { r.ok(&Suspend{Session: "S1", Execution: root, Replays: true}) }, all, 3, false},
+		{"suspend()", false, func(r *rig, root string) { r.ok(suspend("S1", root)) }, "done", 0, false},
+		{"a rerun", false, rerun(nil), "now done", 1, true},
+		{"a rerun that keeps failures", false, rerun(new(true)), "now done failure sleep", 2, false},
+		{"a strict rerun", true, rerun(nil), "now done failure sleep", 2, false},
+		{"a strict rerun that forgets", true, rerun(new(false)), "now done", 1, true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			root := r.durable()
+			r.ok(&SaveCheckpoints{Session: "S1", Execution: root, Observed: &Observed{Strict: &tt.strict}})
+			r.observe(root, 1, state.Observation{ID: 1, Kind: state.ObservedNow}, state.Observation{Kind: state.ObservedDone, Call: "x"})
+			reserve, charge := r.ok(recorded(root, 1, "1")).ExecutionID, r.ok(recorded(root, 2, "2")).ExecutionID
+			r.ok(valueOf("S1", reserve, "1"))
+			r.ok(failed("S1", charge, state.ResultError))
+			r.observe(root, 3, state.Observation{ID: 2, Kind: state.ObservedFailure, Key: charge, Call: "2"}, state.Observation{ID: 3, Kind: state.ObservedSleep})
+			release := r.ok(recorded(root, 3, "3")).ExecutionID
+			r.observe(root, 4, state.Observation{ID: 4, Kind: state.ObservedEmpty, Key: release, Value: 1})
+			r.now += 10
+			tt.interrupt(r, root)
+			h, kinds := r.historyOf(next(root, 1))
+			if kinds != tt.kinds || len(h.Calls) != tt.calls || (h.Forgotten != "") != tt.forgets || h.NextID != 5 {
+				t.Errorf("the next attempt replays %q of %+v, want %q and %d calls", kinds, h, tt.kinds, tt.calls)
+			}
+		})
+	}
+}
+
+// The records of a completed turn must not count unless its checkpoint was committed too.
+func TestAnIncompleteBatchOfObservationsIsIgnored(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.durable()
+	r.observe(root, 1, state.Observation{ID: 1, Kind: state.ObservedNow}, state.Observation{ID: 2, Kind: state.ObservedSleep})
+	r.observe(root, 2, state.Observation{Kind: state.ObservedSkip, Value: 1})
+	r.ok(&SaveCheckpoints{Session: "S1", Execution: root, Observed: &Observed{Number: 3, More: true, List: []state.Observation{{Kind: state.ObservedSkip, Value: 2}}}})
+	r.ok(vanished("S1", root))
+	if _, kinds := r.historyOf(next(root, 1)); kinds != "sleep" {
+		t.Errorf("the next attempt replays %q, want the sleep", kinds)
+	}
+	if !slices.ContainsFunc(slices.Collect(r.store.View().RunRows(state.RunOf(root))), func(row state.Row) bool { _, ok := row.(*state.Observations); return ok }) {
+		t.Error("the history is not archived with its run")
+	}
+}
+
+func TestOnlyRecordedRefusesNewCalls(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.durable()
+	old := r.ok(recorded(root, 1, "1")).ExecutionID
+	r.ok(vanished("S1", root))
+	r.drain()
+	held, again := recorded(next(root, 1), 1, "2"), recorded(next(root, 1), 2, "1")
+	held.Replay.OnlyRecorded, again.Replay.OnlyRecorded = true, true
+	r.refused(CodeNewCall, held)
+	if got := r.ok(again); got.ExecutionID != old || got.New {
+		t.Errorf("the recorded call is answered with %+v, want %s", got, old)
+	}
+	held.Replay.OnlyRecorded = false
+	if got := r.ok(held); !got.New {
+		t.Errorf("the released call is answered with %+v, want a new step", got)
+	}
+}
+
+func TestARerunContinuesATaskThatHasMadeCalls(t *testing.T) {
+	t.Parallel()
+	for _, compensates := range []bool{false, true} {
+		r := newRig(t)
+		root := r.durable()
+		task := r.ok(recorded(root, 1, "1")).ExecutionID
+		paid, broken := r.ok(recorded(task, 1, "2")).ExecutionID, r.ok(recorded(task, 2, "3")).ExecutionID
+		r.ok(valueOf("S1", paid, "1"))
+		r.ok(failed("S1", broken, state.ResultError))
+		if compensates {
+			r.observe(task, 3, state.Observation{ID: 1, Kind: state.ObservedFailure, Key: broken})
+			r.ok(valueOf("S1", r.ok(recorded(task, 3, "4")).ExecutionID, "1"))
+		}
+		r.ok(failed("S1", task, state.ResultError))
+		r.ok(failed("S1", root, state.ResultError))
+		r.now += 10
+		root = r.ok(r.rerun(strings.TrimSuffix(root, ":1"))).ExecutionID
+		r.drain()
+		again := r.ok(recorded(root, 1, "1")).ExecutionID
+		r.drain()
+		found := r.ok(recorded(again, 1, "2")).ExecutionID == paid
+		if warned := len(r.execution(root).Warnings) > 0; found == compensates || warned != compensates {
+			t.Errorf("compensates=%v: %s found its completed call: %v, with a warning: %v", compensates, again, found, warned)
+		}
+		r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: root})
+		if r.drain(); r.result(again) != "cancelled" {
+			t.Errorf("compensates=%v: after the run was cancelled, %s is %s", compensates, again, r.result(again))
+		}
+	}
+}
