@@ -59,7 +59,7 @@ func HistorySoFar(v *state.View, e *state.Execution) *History {
 	r := replayFor(v, e)
 	r.add(e)
 	h := r.history()
-	r.retry(false)
+	r.retry(false, timedOut(e))
 	h.Forgotten = r.forgotten
 	return h
 }
@@ -95,6 +95,7 @@ type replay struct {
 	strict      bool
 	workflow    bool // the step is the root of its run
 	observed    []placedObservation
+	done        []state.Observation // completed turns stay, like the checkpoints that completed them
 	skipped     map[int64]bool
 	lastID      int64
 	calls       []placedCall // that the next attempt is expected to repeat
@@ -159,6 +160,8 @@ func (r *replay) observe(o placedObservation) {
 	switch o.Kind {
 	case state.ObservedSkip:
 		r.skipped[o.Value] = true
+	case state.ObservedDone:
+		r.done = append(r.done, o.Observation)
 	case state.ObservedCheckpoint:
 		r.calls = r.calls[r.callsBefore(o.at):]
 	default:
@@ -184,24 +187,30 @@ func (r *replay) restart(before, next *state.Execution) {
 		r.calls = nil
 	default:
 		r.suspensions = 0
-		r.retry(next.KeepsFailures || r.strict && !next.ForgetsFailures)
+		r.retry(next.KeepsFailures || r.strict && !next.ForgetsFailures, next.ForgetsFailures || timedOut(before))
 	}
 	if before.Code != next.Code || before.Files != next.Files && next.Files != "" && before.Files != "" || next.Repair != nil && len(next.Repair.Former) > 0 {
 		r.calls = nil // other code or arguments may make other calls, from other call sites
-		r.observed = slices.DeleteFunc(r.observed, func(o placedObservation) bool { return o.Kind == state.ObservedDone && o.Key != "" })
+		r.done = slices.DeleteFunc(r.done, func(o state.Observation) bool { return o.Key != "" })
 	}
 }
 
-// forget drops observations. Completed turns stay, like the checkpoints that completed them.
+// timedOut reports whether an attempt has raised Python's TimeoutError, or that of asyncio.
+func timedOut(e *state.Execution) bool {
+	return e.Result != nil && e.Result.Error != nil && strings.HasSuffix(e.Result.Error.Type, "TimeoutError")
+}
+
+// forget drops observations.
 func (r *replay) forget(drop func(placedObservation) bool) {
 	r.observed = slices.DeleteFunc(r.observed, func(o placedObservation) bool {
-		return r.skipped[o.ID] || o.Kind != state.ObservedDone && drop(o)
+		return r.skipped[o.ID] || drop(o)
 	})
 }
 
 // retry forgets everything from the first unsuccessful step on, so that the step runs again. With
-// keep, failures stay if calls were made after them.
-func (r *replay) retry(keep bool) {
+// keep, failures stay if calls were made after them. With timeout, the last empty poll or timer
+// counts as a failure if there is no other.
+func (r *replay) retry(keep, timeout bool) {
 	losers := map[string]bool{} // cancelling them was a decision, not a failure
 	uncaught := map[string]bool{}
 	r.forget(func(o placedObservation) bool {
@@ -225,6 +234,13 @@ func (r *replay) retry(keep bool) {
 		handle := o.handle()
 		return r.unsuccessful(handle) && !losers[handle] && !(keep && handled[handle] && !ranAgain(r.v, handle, r.asOf))
 	})
+	for i := len(r.observed) - 1; i >= 0 && cut < 0 && timeout && !keep; i-- {
+		if o := r.observed[i]; o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer {
+			if cut = i; r.influenced(o) {
+				r.forgotten = r.describe(o)
+			}
+		}
+	}
 	if cut >= 0 {
 		first := r.observed[cut]
 		if i := slices.IndexFunc(r.observed[cut:], func(o placedObservation) bool {
@@ -235,7 +251,7 @@ func (r *replay) retry(keep bool) {
 		r.calls = r.calls[:r.callsBefore(first.at)]
 		n, _ := slices.BinarySearchFunc(r.effects, first.at, position.compare)
 		r.effects = r.effects[:n]
-		r.observed = append(r.observed[:cut], slices.DeleteFunc(r.observed[cut:], func(o placedObservation) bool { return o.Kind != state.ObservedDone })...)
+		r.observed = r.observed[:cut]
 	}
 	// A timeout or a time on which no call depends would only make the next attempt fail in the same way.
 	// A task also sleeps again, but a workflow need not wait for days once more.
@@ -290,13 +306,20 @@ func (r *replay) influenced(o placedObservation) bool {
 // describe says which failure an observation is about, and what was called after it.
 func (r *replay) describe(o placedObservation) string {
 	text := "the stream " + o.Key
+	if _, stream := state.ParseStreamID(o.Key); !stream {
+		text = "a wait"
+	}
 	if id, ok := state.ParseExecutionID(o.Key); ok {
 		text = "step " + id.StepID().String()
 		if s := r.v.Step(id.StepID()); s != nil {
 			text = s.Target + " (" + text + ")"
 		}
 	}
-	text += " did not succeed, and the workflow went on"
+	if o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer {
+		text += " did not end in time, and the workflow went on"
+	} else {
+		text += " did not succeed, and the workflow went on"
+	}
 	later := map[string]int{}
 	for _, c := range r.calls[r.callsBefore(o.at):] {
 		later[c.Target]++
@@ -320,7 +343,7 @@ func ranAgain(v *state.View, execution string, until int64) bool {
 }
 
 func (r *replay) history() *History {
-	h := &History{NextID: r.lastID + 1, Strict: r.strict, Forgotten: r.forgotten, Suspensions: r.suspensions}
+	h := &History{NextID: r.lastID + 1, Strict: r.strict, Forgotten: r.forgotten, Suspensions: r.suspensions, Observations: slices.Clone(r.done)}
 	for _, o := range r.observed {
 		if !r.skipped[o.ID] {
 			h.Observations = append(h.Observations, o.Observation)

@@ -46,7 +46,7 @@ func TestWhatAnAttemptReplays(t *testing.T) {
 			r.ok(q)
 		}
 	}
-	const all = "now done failure sleep empty"
+	const all = "done now failure sleep empty"
 	for _, tt := range []struct {
 		name      string
 		strict    bool
@@ -58,10 +58,10 @@ func TestWhatAnAttemptReplays(t *testing.T) {
 		{"a loss", false, func(r *rig, root string) { r.ok(vanished("S1", root)) }, all, 3, false},
 		{"a sleep", false, func(r *rig, root string) { r.ok(&Suspend{Session: "S1", Execution: root, Replays: true}) }, all, 3, false},
 		{"suspend()", false, func(r *rig, root string) { r.ok(suspend("S1", root)) }, "done", 0, false},
-		{"a rerun", false, rerun(nil), "now done", 1, true},
-		{"a rerun that keeps failures", false, rerun(new(true)), "now done failure sleep", 2, false},
-		{"a strict rerun", true, rerun(nil), "now done failure sleep", 2, false},
-		{"a strict rerun that forgets", true, rerun(new(false)), "now done", 1, true},
+		{"a rerun", false, rerun(nil), "done now", 1, true},
+		{"a rerun that keeps failures", false, rerun(new(true)), "done now failure sleep", 2, false},
+		{"a strict rerun", true, rerun(nil), "done now failure sleep", 2, false},
+		{"a strict rerun that forgets", true, rerun(new(false)), "done now", 1, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()

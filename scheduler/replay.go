@@ -30,9 +30,12 @@ func replays(e, next *state.Execution) {
 // replayed returns the execution that answers a call although a memo would not: the one that the
 // history names, or an earlier equal call of the caller (own) that failed. It returns nil if there
 // is none.
-func (d *decision) replayed(parent *state.Execution, r *SubmitStep, key string, own bool) *state.Execution {
+func (d *decision) replayed(parent *state.Execution, r *SubmitStep, key string, own bool, requires state.Tags) *state.Execution {
 	if id, ok := state.ParseExecutionID(r.Replay.Answer); ok && id.Run == parent.Run {
-		return d.Execution(id)
+		// A call with same_node=True is made again on another node, because its files stay behind.
+		if s := d.Step(id.StepID()); s != nil && (!r.SameNode || r.Once || s.Requires.Text() == requires.Text()) {
+			return d.Execution(id)
+		}
 	}
 	if !own || parent.ReplaysFrom == 0 {
 		return nil
@@ -98,7 +101,7 @@ const callBatches = 1 << 40
 // recordCall adds a call with a memo option to the history, in the entry that makes the call. Its
 // memo key alone would not lead a replay to the same step.
 func (d *decision) recordCall(parent *state.Execution, r *SubmitStep, answer Answer) Answer {
-	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Answer == "" && d.allow(historyFormat) == nil {
+	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Answer != answer.ExecutionID && d.allow(historyFormat) == nil {
 		d.Put(&state.Observations{Run: parent.Run, Step: parent.Step, Attempt: parent.Attempt, Number: callBatches + r.Number,
 			List: []state.Observation{{Kind: state.ObservedCall, Key: answer.ExecutionID, Call: r.Replay.Call, Request: r.Number}}})
 	}

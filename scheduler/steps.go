@@ -113,7 +113,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		key, alias = d.resolveAlias(&run, parent, r, key)
 	}
 	own := run.Durable && r.Memo == nil
-	if found := d.replayed(parent, r, key, own); found != nil {
+	if found := d.replayed(parent, r, key, own, requires); found != nil {
 		return d.hit(parent, r, found), nil
 	}
 	if key != "" {

@@ -158,7 +158,8 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 	}
 	if before > maxHistory {
 		h.size = before
-		return nil, nil
+		// A sleep that gives up its process would never end without its record.
+		return slices.DeleteFunc(list, func(o state.Observation) bool { return o.Kind != state.ObservedSleep && o.Kind != state.ObservedSkip }), nil
 	}
 	if h.size > maxHistory {
 		update.Warnings = append(update.Warnings, fmt.Sprintf("%s has recorded more than %d observations, and records no more. If it is interrupted from here on, "+

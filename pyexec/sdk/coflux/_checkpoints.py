@@ -115,6 +115,8 @@ def flush() -> None:
         for cursor in _working.get(get_ident(), ()):
             if cursor.belongs():
                 cursor.send({})
+        if (history := _context.current().history) is not None:
+            history.send_resets()
         _context.current().ask("flush", {})
 
 
@@ -159,7 +161,7 @@ class Cursor:
         if self._end():
             self.done += 1
             history = self._context.history
-            self.send({self._name: self._context.serialize(self.done)}, history and history.get_turns().finish(self._events))
+            self.send({self._name: self._context.serialize(self.done)}, None if history is None else history.get_turns().finish(self._events))
             self._context.checkpoints[self._name] = _Known(self.done)
 
     def drop(self) -> None:
@@ -199,10 +201,17 @@ def _change(values: dict[str, Any], name: str, sent: dict[str, object] | None, u
     """Sends a change, or has the loop send it in which it is made."""
     working, history = _working.get(get_ident()), _context.current().history
     if working and working[-1].belongs():
+        if history is not None:
+            history.resets.discard(name)
         working[-1].hold(values, name, sent)
     elif history is not None:
         history.wrote_checkpoint = True
-        _send({name: sent}, history.get_turns().write(name, unchanged))
+        # A resumed function would repeat the turns of a finished loop if it found the reset.
+        if sent is None and history.has_called() and not _context.current().writing:
+            history.resets.add(name)
+        else:
+            history.resets.discard(name)
+            _send({name: sent}, history.get_turns().write(name, unchanged))
     else:
         _send({name: sent})
 

@@ -255,6 +255,8 @@ class Context:
 
     def end(self, method: str, params: dict[str, object], linger: float) -> None:
         """Sends the final message."""
+        if self.history is not None:
+            self.history.end(method == "execution_error")
         self.over, self.linger = True, linger
         if self.failed_items:
             params["failed_items"] = self.failed_items

@@ -150,8 +150,6 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
             raise
         _leaving.flush()
         context.explain(exc)
-        if context.history is not None:
-            context.history.raising()
         context.end("execution_error", {"error": describe(exc, target), "used": _usage.so_far()}, _leaving.LEAST)
     else:
         _leaving.flush()

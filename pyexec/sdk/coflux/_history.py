@@ -68,6 +68,7 @@ class History:
         self._suspensions: int = given.get("suspensions", 0)
         self.maps: list[str] = []  # the targets of parallel maps that have not run to their end
         self.wrote_checkpoint = False
+        self.resets: set[str] = set()  # of checkpoints, not sent yet
         for observation in given.get("observations", ()):
             kind = observation["kind"]
             if kind in ("result", "timer"):
@@ -82,7 +83,7 @@ class History:
         context = self._context
         with self._lock:
             won = [(queue[0]["id"], index) for index, key in enumerate(keys) if (queue := self._recorded.get(("winner", key[1])))]
-            winner = min(won)[1] if won else None
+            winner = min(won)[1] if won and len(keys) > 1 else None
             if winner is not None:
                 self._replay("winner", keys[winner][1])
         found = context.select(keys if winner is None else [keys[winner]], timeout_ms, True)
@@ -124,10 +125,11 @@ class History:
                 for frame in stack():
                     self._witnesses.setdefault(frame, []).append(name)
 
-    def raising(self) -> None:
-        """Notes that the function ends with an exception, and which failures it has not handled."""
+    def end(self, raised: bool) -> None:
+        """Sends what is held back until the function ends, and the failures that it has not handled."""
         with self._lock:
-            if self._called_since_failure:
+            self.send_resets()
+            if raised and self._called_since_failure:
                 self._unsent += [{"kind": "uncaught", "key": name, "request": self._context.channel.next_request} for name in self._unhandled]
                 self.flush()
 
@@ -163,7 +165,7 @@ class History:
                 key = min(others)[1] if others else key
             if found := self._replay("sleep", key):
                 return found
-            if blocking and (turns := self.turns) is not None and turns.ends_turn():
+            if blocking and (turns := self.turns) is not None and turns.is_turn_complete():
                 found = self._append("sleep", _LAST + key, time.time_ns() // 1000)
                 turns.until_next_checkpoint(found["id"])
                 return found
@@ -246,13 +248,17 @@ class History:
                 self._note_handling()
             if self._expects_calls and self.maps:
                 params["ahead"], params["continues_map"] = sorted({*self.maps}), continues_map.get()
-            if (turns := self.turns) is None:
-                return self._context.channel.request(method, params)
-            return turns.request(method, params)
+            if (turns := self.turns) is not None:
+                self._unsent += turns.call(params)
+                self.flush()
+            return self._context.channel.request(method, params)
 
     def would_block(self) -> bool:
         """Reports whether a call may be held, with no other thread to make the recorded ones."""
         return self.strict and self._expects_calls and _count() <= self._threads
+
+    def has_called(self) -> bool:
+        return self._requests > 0 or not self._context.execution_id.endswith(":1")
 
     def is_worth_replaying(self) -> bool:
         """Reports whether another attempt is cheap: each one stores a row for every call again."""
@@ -261,14 +267,21 @@ class History:
     def flush(self, checkpoints: dict[str, object] | None = None, done: list[Observation] | None = None) -> None:
         """Sends the unsent observations, and commits checkpoints with what they have completed."""
         with self._lock:
-            params = checkpoints or {}
-            if self._unsent or done:
-                params["observations"], self._unsent = self._unsent + (done or []), []
-            if params:
-                self._context.channel.notify("checkpoint_update", {"execution_id": self._context.execution_id, **params})
+            unsent, self._unsent = self._unsent, []
+            # The node holds checkpoints back to combine them, which must not delay observations.
+            for params, observations in (({}, unsent), (checkpoints or {}, done)):
+                if params or observations:
+                    self._context.channel.notify("checkpoint_update", {"execution_id": self._context.execution_id, **params, "observations": observations or []})
+
+    def send_resets(self) -> None:
+        with self._lock:
+            if self.resets:
+                self.flush({"reset": sorted(self.resets)})
+                self.resets.clear()
 
     def suspending(self, caller: FrameType) -> None:
         """Warns about a suspend() that has ended several attempts in a row that got no further."""
+        self.send_resets()
         if self._suspensions == 3 and not self.wrote_checkpoint:
             place = f"{os.path.basename(caller.f_code.co_filename)}, line {caller.f_lineno}"
             self.flush({"warnings": [_USE_SLEEP.format(place)]})

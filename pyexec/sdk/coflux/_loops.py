@@ -11,7 +11,7 @@ import ast
 import functools
 import linecache
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from types import CodeType
 from typing import NamedTuple
 
@@ -28,27 +28,68 @@ class Block(NamedTuple):
     first: int
     last: int
     certain: bool
+    loop: bool = False
+    tail: range = range(0)  # the lines that follow the write within its turn
+    final: int = 0  # the line of the last statement among those
+    indexed: frozenset[int] = frozenset()  # lines whose calls get the number of the turn
 
 
 @functools.cache
-def blocks(code: CodeType, line: int, reads: frozenset[int], inherited: bool) -> tuple[list[Block], bool]:
-    """Returns what a write at a line completes, and whether that line passes the value on.
+def blocks(code: CodeType, line: int, reads: frozenset[int], own: frozenset[int], inherited: bool) -> tuple[list[Block], bool]:
+    """Returns what a write at a line completes, outermost first, and whether the line passes the value on.
 
     reads: the lines at which the checkpoint was read.
-    inherited: whether the arguments of the function depend on it.
+    own: those of them that did not leave the reading to the function that the line calls.
+    inherited: whether the arguments of the function depend on the checkpoint.
     """
     tree = _parse(code.co_filename)
     if tree is None:
-        return [Block(0, sys.maxsize, False)], inherited
+        return [Block(0, sys.maxsize, False)] if own else [], inherited
     path = [node for node in ast.walk(tree) if isinstance(node, ast.stmt) and node.lineno <= line <= _last(node)]  # outermost first
     start = max((index for index, node in enumerate(path) if isinstance(node, _FUNCTIONS)), default=None)
     if start is None or code.co_name.startswith("<"):  # a lambda or a comprehension
         return [], inherited
-    function = path[start]
+    function, path = path[start], path[start:]
     assert isinstance(function, _FUNCTIONS)
-    flow = _Flow(function, reads, inherited)
-    found = [flow.block(node, path[start:index], path[-1]) for index, node in enumerate(path) if index >= start]
-    return sorted(filter(None, found), key=lambda block: not block.certain), flow.depends(path[-1])
+    flow, found = _Flow(function, reads, inherited), []
+    for index, node in enumerate(path):
+        if isinstance(node, ast.If) and line <= _last(node.test):
+            continue  # the write is in a function that the condition calls
+        if block := flow.block(node, path[:index], None if line in reads - own else path[-1]):
+            tail = _tail(path[index:], line)
+            nested = any(isinstance(each, _LOOPS) for each in path[:index]) or _suspends(list(ast.walk(function)))
+            found.append(block._replace(
+                loop=isinstance(node, _LOOPS), tail=range(line + 1, _last(tail) + 1) if tail else range(0), final=tail.lineno if tail else 0,
+                indexed=frozenset() if nested else _indexed(node),
+            ))  # fmt: skip
+    return found, _Flow(function, own, inherited).depends(path[-1])
+
+
+def _tail(path: list[ast.stmt], line: int) -> ast.stmt | None:
+    """Returns the last statement of path[0] that always follows a write in the same turn."""
+    if isinstance(path[-1], _FOR):  # a generator sets the checkpoint between two turns
+        return None
+    block = next((node for node in reversed(path[1:-1]) if isinstance(node, ast.If)), path[0])
+    body: list[ast.stmt] = getattr(block, "body")
+    last = body[-1] if line <= _last(body[-1]) else getattr(block, "orelse")[-1]
+    while isinstance(last, (ast.With, ast.AsyncWith)):
+        last = last.body[-1]
+    return last
+
+
+def _indexed(loop: ast.stmt) -> frozenset[int]:
+    """Returns the lines of a loop over a range whose calls all have its variable as an argument.
+
+    Their arguments tell the turns apart, so they are found again wherever the loop resumes.
+    """
+    if not isinstance(loop, ast.For) or not isinstance(loop.iter, ast.Call) or _path(loop.iter.func) != "range":
+        return frozenset()
+    lines: dict[bool, set[int]] = {True: set(), False: set()}
+    for call in ast.walk(loop):
+        if isinstance(call, ast.Call) and getattr(call.func, "attr", "") not in ("result", "append"):
+            arguments = [*call.args, *(each.value for each in call.keywords)]
+            lines[any(isinstance(each, ast.Name) and each.id == _path(loop.target) for each in arguments)].update(range(call.lineno, _last(call) + 1))
+    return frozenset(lines[True] - lines[False])
 
 
 class _Flow:
@@ -64,8 +105,11 @@ class _Flow:
     def depends(self, node: ast.stmt | ast.expr) -> bool:
         return any(node.lineno <= line <= _last(node) for line in self._reads) or not self._names.isdisjoint(_mentions(node))
 
-    def block(self, node: ast.stmt, outer: list[ast.stmt], write: ast.stmt) -> Block | None:
-        """Returns the part of a statement around the write that a resumed function skips."""
+    def block(self, node: ast.stmt, outer: list[ast.stmt], write: ast.stmt | None) -> Block | None:
+        """Returns the part of a statement around the write that a resumed function skips.
+
+        write is None if a function that the statement calls both reads and sets the checkpoint.
+        """
         if isinstance(node, _FOR):
             if self.depends(node.iter):
                 return Block(node.lineno, _last(node), True)
@@ -75,10 +119,12 @@ class _Flow:
                 return Block(guards[0].lineno, _last(node), False)
         elif isinstance(node, ast.While):
             tests = [node.test, *(guard.test for guard in self._guards(node, (ast.Break, ast.Return, ast.Continue)))]
-            uses = isinstance(node.test, ast.Constant) and any(self.depends(each) for each in node.body if not each.lineno <= write.lineno <= _last(each))
+            # A counter that the checkpoint does not restore starts again.
+            counters = {_path(each.target) for each in ast.walk(node) if isinstance(each, ast.AugAssign)} - self._names
+            others = [each for each in _own_statements(node) if isinstance(each, ast.stmt) and each is not write and not hasattr(each, "body")]
+            loops = [each for each in ast.walk(node) if isinstance(each, _LOOPS) and each is not node]
+            uses = isinstance(node.test, ast.Constant) and (write is not None or not counters) and any(self.depends(each) for each in [*others, *loops])
             if uses or any(map(self.depends, tests)):
-                # A counter that the checkpoint does not restore starts again.
-                counters = {_path(each.target) for each in ast.walk(node) if isinstance(each, ast.AugAssign)} - self._names
                 return Block(node.lineno, _last(node), counters.isdisjoint(_mentions(node.test)) and not self._polls(node, node.body))
         elif isinstance(node, ast.If) and self.depends(node.test):
             body = node.body + node.orelse
@@ -148,7 +194,7 @@ def _path(node: ast.AST) -> str:
     return f"{base}.{node.attr}" if isinstance(node, ast.Attribute) and (base := _path(node.value)) else ""
 
 
-def _suspends(body: list[ast.stmt]) -> bool:
+def _suspends(body: Sequence[ast.AST]) -> bool:
     """Reports whether a block calls suspend() unconditionally, which makes it a loop."""
     calls = [each.value for each in body if isinstance(each, (ast.Expr, ast.Return)) and isinstance(each.value, ast.Call)]
     return any(_path(call.func).rpartition(".")[2] == "suspend" for call in calls)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import sys
+from _thread import get_ident
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from types import FrameType
+    from typing import Any
 
 # The modules that call the user's code: this package, event loops and thread pools.
 _CALLERS = ("coflux._execute", "asyncio.events", "concurrent.futures.thread", "multiprocessing.pool", "threading")
@@ -22,3 +24,25 @@ def stack() -> list[FrameType]:
             frames.append(frame)
         frame = frame.f_back
     return frames
+
+
+class Snapshot:
+    """The frames of a thread or asyncio task at one moment."""
+
+    def __init__(self, frames: list[FrameType]) -> None:
+        asyncio = sys.modules.get("asyncio")
+        self._frames, self._thread = frames, get_ident()
+        self._task = asyncio.current_task() if asyncio is not None and asyncio._get_running_loop() is not None else None
+
+    def live(self) -> list[FrameType]:
+        """Returns those whose functions have not returned yet."""
+        running = set()
+        frame = sys._current_frames().get(self._thread)
+        while frame is not None:
+            running.add(frame)
+            frame = frame.f_back
+        coroutine: Any = self._task and self._task.get_coro()
+        while hasattr(coroutine, "cr_frame"):
+            running.add(coroutine.cr_frame)
+            coroutine = coroutine.cr_await
+        return [frame for frame in self._frames if frame in running]

@@ -40,7 +40,7 @@ def sleep(duration: Duration | datetime) -> None:
 def sleep_until(end: float) -> None:
     """Waits until a time in seconds since 1970."""
     asyncio = sys.modules.get("asyncio")
-    if _context.active() and (asyncio is None or asyncio._get_running_loop() is None):
+    if _context.active() and (asyncio is None or asyncio._get_running_loop() is None) and _can_resume():
         _give_up(end, _context.patience.get())
     while (left := end - time.time()) > 0:
         if _context.active():
@@ -65,7 +65,8 @@ async def asleep(duration: Duration | datetime) -> None:
     context, patience = _context.current(), _context.patience.get()
     with _event_order.waiting() as wait:
         if wait is not None:
-            wait.wake_at, wait.give_up = end, lambda: _give_up(end, patience)
+            if _can_resume():
+                wait.wake_at, wait.give_up = end, lambda: _give_up(end, patience)
             wait.is_for(name)
         while (left := end - time.time()) > 0:
             number = _start(context, left)
@@ -96,6 +97,12 @@ def _start(context: _context.Context, seconds: float) -> int:
     return context.start("select", {"handles": [], "timeout_ms": int(seconds * 1000) + 1, "pinned": not context.is_workflow})
 
 
+def _can_resume() -> bool:
+    """Reports whether a replay would come back to this place, or to one that is as good."""
+    history = _context.current().history
+    return history is not None and (history.turns is None or not history.turns.would_skip())
+
+
 def _give_up(end: float, patience_ms: int | None) -> None:
     """Suspends the execution until a time, unless it is better to keep the process."""
     context, left = _context.current(), end - time.time()
@@ -103,7 +110,7 @@ def _give_up(end: float, patience_ms: int | None) -> None:
         return
     long = context.is_workflow and left >= LONG - 0.5 if patience_ms is None else left > patience_ms / 1000
     threading = sys.modules.get("threading")
-    if long and (threading is None or sum(not thread.daemon for thread in threading.enumerate()) <= 1):
+    if long and (threading is None or [thread for thread in threading.enumerate() if not thread.daemon] == [threading.current_thread()]):
         context.suspend(None, int(left * 1000) + 1, replays=True)
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextvars
 from _thread import RLock, get_ident
 
-from coflux._stack import stack
+from coflux._stack import Snapshot, stack
 
 TYPE_CHECKING = False
 
@@ -22,18 +22,21 @@ if TYPE_CHECKING:
     from coflux._channel import Channel
     from coflux._loops import Block
 
-# The frames that last read each checkpoint. An asyncio task inherits them from its creator, because
-# its own stack does not show the loop that it belongs to.
-_readers: contextvars.ContextVar[dict[str, list[FrameType]]] = contextvars.ContextVar("coflux_readers")
+# Where each checkpoint was last read. An asyncio task inherits that from its creator, because its
+# own stack does not show the loop that it belongs to.
+_readers: contextvars.ContextVar[dict[str, Snapshot]] = contextvars.ContextVar("coflux_readers")
 
 
 class Event:
     """A call by the number of its request, a map by its own number, or an observation by its id."""
 
-    __slots__ = ("kind", "number", "site", "done")
+    __slots__ = ("kind", "number", "site", "caller", "done", "seen")
 
-    def __init__(self, kind: str, number: int, site: str = "") -> None:
-        self.kind, self.number, self.site, self.done = kind, number, site, False
+    def __init__(self, kind: str, number: int, site: str = "", caller: int = 0) -> None:
+        self.kind, self.number, self.site = kind, number, site
+        self.caller = caller  # the id of the frame that made the call itself
+        self.done = False
+        self.seen = False  # by a write in a loop further in
 
 
 class Turns:
@@ -43,37 +46,44 @@ class Turns:
         self._channel = channel
         self._lock = RLock()
         self._thread = get_ident()
-        self._events: dict[int, dict[int, list[Event]]] = {}  # by frame and line
-        self._reads: dict[tuple[CodeType, str], set[int]] = {}  # lines, by code and checkpoint
-        self._latest_readers: dict[str, list[FrameType]] = {}  # for threads, which inherit nothing
+        self._events: dict[tuple[int, CodeType], dict[int, list[Event]]] = {}  # by frame and line
+        # By code and checkpoint: the lines that read it, each with the function it called for that.
+        self._reads: dict[tuple[CodeType, str], set[tuple[int, CodeType | None]]] = {}
+        self._latest_readers: dict[str, Snapshot] = {}  # for threads, which inherit nothing
         self._restarts: dict[tuple[CodeType, int], bool] = {}  # by write: it marks the start of a turn
-        self._tails: dict[int, tuple[int, int]] = {}  # by frame: the lines left of a completed turn
+        self._tails: dict[FrameType, Block] = {}  # the blocks whose checkpoint is set for this turn
         self._expiring: list[Event] = []
         self._called = False  # since the last write
         self._collectors: dict[object, list[Event]] = {}  # by loop over a stream, which knows its turns
 
-    def request(self, method: str, params: dict[str, object]) -> int:
-        """Sends a call or a prompt, and notes where it was made."""
-        frames = stack()
+    def call(self, params: dict[str, object]) -> list[dict[str, Any]]:
+        """Notes the call or prompt that is sent next, and returns the records to send ahead of it."""
+        frames, number = stack(), self._channel.next_request
         params["site"] = site = " ".join(f"{frame.f_code.co_name}:{frame.f_lineno}" for frame in frames[:3]) or "?"
-        event = Event("call", 0, site)
-        if self._note(event, frames):
-            params["done"] = True
-        self._called = True
-        event.number = self._channel.request(method, params)
-        return event.number
+        tail = self._note(Event("call", number, site, id(frames[0]) if frames else 0), frames)
+        if tail is None:
+            self._called = True
+            return []
+        params["done"] = tail
+        return [{"kind": "checkpoint", "request": number + 1}]  # a resumed function may skip it
 
     def observed(self, number: int) -> bool:
         """Notes an observation, and reports whether its turn is already complete."""
-        return self._note(Event("observation", number), stack())
+        return bool(self._note(Event("observation", number), stack()))
 
     def mapped(self, number: int) -> bool:
         """Notes a map, and reports whether its turn is already complete."""
-        return self._note(Event("map", number), stack())
+        return bool(self._note(Event("map", number), stack()))
 
-    def ends_turn(self) -> bool:
+    def is_turn_complete(self) -> bool:
         """Reports whether the code is behind the write that completed the current turn."""
-        return self._in_tail(stack())
+        return any(block.certain or not block.loop for _, block in self._current_tails(stack()))
+
+    def would_skip(self) -> bool:
+        """Reports whether a replay from here would skip the statements after the current one."""
+        frames = stack()
+        tails = self._current_tails(self._with_readers(frames))
+        return any(frame not in frames[:1] or frame.f_lineno < block.final for frame, block in tails)
 
     def until_next_checkpoint(self, number: int) -> None:
         """Drops an observation with the next turn that is completed."""
@@ -91,25 +101,34 @@ class Turns:
     def read(self, name: str) -> None:
         frames = stack()
         with self._lock:
-            self._in_tail(frames)
-            for frame in frames:
-                self._reads.setdefault((frame.f_code, name), set()).add(frame.f_lineno)
-            self._latest_readers[name] = frames
-        _readers.set({**_readers.get({}), name: frames})
+            self._current_tails(frames)
+            for frame, callee in zip(frames, [None, *frames]):
+                self._reads.setdefault((frame.f_code, name), set()).add((frame.f_lineno, callee.f_code if callee else None))
+            self._latest_readers[name] = snapshot = Snapshot(frames)
+        _readers.set({**_readers.get({}), name: snapshot})
 
     def write(self, name: str, unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
         """Returns the records to commit with a write of a checkpoint."""
-        from coflux import _loops
-
         records: list[dict[str, Any]] = []
-        inherited = False
         with self._lock:
-            for frame in reversed(stack()):
-                reads = self._reads.get((frame.f_code, name), set())
-                if reads or inherited:
-                    blocks, inherited = _loops.blocks(frame.f_code, frame.f_lineno, frozenset(reads), inherited)
-                    for block in blocks:
-                        records += self._complete(frame, block, unchanged)
+            blocks = self._blocks(name)
+            loops = [block for _, block in blocks if block.certain and block.loop]
+            for frame, block in blocks:
+                lines = self._events.get((id(frame), frame.f_code), {})
+                inside = {line: events for line, events in lines.items() if block.first <= line <= block.last}
+                if not block.certain:
+                    events = [event for line in inside for event in lines.pop(line) if not event.done]
+                    records += [{"kind": "done", "value": call.number, "key": call.site} for call in events if call.kind == "call"]
+                    records += [_done(event) for event in events if event.kind != "call" and not block.loop]
+                    self._tails.setdefault(frame, block)
+                elif block.loop and block is not loops[0]:
+                    records += _complete_earlier_turns(inside, frame.f_lineno)
+                else:
+                    self._start_tail(frame, block, lambda: not inside and unchanged())
+                    indexed = block.indexed if len(loops) == 1 else frozenset()
+                    events = [event for line in inside for event in lines.pop(line) if not (line in indexed and event.caller == id(frame))]
+                    records += [_done(event) for event in self._expiring + events if not event.done]
+                    self._expiring = []
             return records + self.finish([])
 
     def finish(self, events: list[Event]) -> list[dict[str, Any]]:
@@ -120,44 +139,65 @@ class Turns:
             records.append({"kind": "checkpoint", "request": self._channel.next_request})
         return records
 
-    def _complete(self, frame: FrameType, block: Block, unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
-        lines = self._events.get(id(frame), {})
-        inside = [line for line in lines if block.first <= line <= block.last]
-        if not block.certain:
-            calls = [event for line in inside for event in lines[line] if event.kind == "call" and not event.done]
-            for line in inside:
-                del lines[line]
-            return [{"kind": "done", "value": call.number, "key": call.site} for call in calls]
+    def _blocks(self, name: str) -> list[tuple[FrameType, Block]]:
+        """Returns the blocks around a write that its checkpoint controls, the innermost first."""
+        from coflux import _loops
+
+        found: list[tuple[FrameType, Block]] = []
+        frames, inherited = stack(), False
+        for frame, callee in reversed(list(zip(frames, [None, *frames]))):
+            reads = self._reads.get((frame.f_code, name), set())
+            if reads or inherited:
+                # What the callee reads by itself does not come through its arguments.
+                own = frozenset(line for line, through in reads if callee is None or through is not callee.f_code)
+                blocks, inherited = _loops.blocks(frame.f_code, frame.f_lineno, frozenset(line for line, _ in reads), own, inherited)
+                found += [(frame, block) for block in blocks]
+        return found[::-1]
+
+    def _start_tail(self, frame: FrameType, block: Block, restarts: Callable[[], bool]) -> None:
         # A loop that first stores where it is, unchanged at first, resumes with the same turn.
         if (site := (frame.f_code, frame.f_lineno)) not in self._restarts:
-            self._restarts[site] = not inside and unchanged()
+            self._restarts[site] = restarts()
         if not self._restarts[site]:
-            self._tails[id(frame)] = (frame.f_lineno + 1, block.last)
-        events, self._expiring = self._expiring + [event for line in inside for event in lines.pop(line)], []
-        return [_done(event) for event in events if not event.done]
+            self._tails[frame] = block
 
-    def _note(self, event: Event, frames: list[FrameType]) -> bool:
-        readers = _readers.get({} if get_ident() == self._thread else self._latest_readers)
+    def _note(self, event: Event, frames: list[FrameType]) -> bool | None:
+        """Returns whether the event's turn is certainly complete, or None if no write precedes it."""
         with self._lock:
-            everywhere = {*frames, *(frame for each in readers.values() for frame in each)}
-            if self._in_tail(list(everywhere)):
+            everywhere = self._with_readers(frames)
+            tails = self._current_tails(everywhere)
+            if any(block.certain or event.kind != "call" and not block.loop for _, block in tails):
                 return True
             for frame in everywhere:
-                self._events.setdefault(id(frame), {}).setdefault(frame.f_lineno, []).append(event)
+                self._events.setdefault((id(frame), frame.f_code), {}).setdefault(frame.f_lineno, []).append(event)
             for events in self._collectors.values():
                 events.append(event)
-        return False
+            return False if tails else None
 
-    def _in_tail(self, frames: list[FrameType]) -> bool:
-        inside = False
-        for frame in frames:
-            if (tail := self._tails.get(id(frame))) is None:
-                continue
-            if tail[0] <= frame.f_lineno <= tail[1]:
-                inside = True
-            else:  # the next turn has begun, or the loop has ended
-                del self._tails[id(frame)]
-        return inside
+    def _with_readers(self, frames: list[FrameType]) -> list[FrameType]:
+        readers = _readers.get({} if get_ident() == self._thread else self._latest_readers)
+        return list({*frames, *(frame for snapshot in list(readers.values()) for frame in snapshot.live())})
+
+    def _current_tails(self, frames: list[FrameType]) -> list[tuple[FrameType, Block]]:
+        with self._lock:
+            for frame in frames:
+                if frame in self._tails and frame.f_lineno not in self._tails[frame].tail:
+                    del self._tails[frame]  # the next turn has begun, or the block has ended
+            return [(frame, self._tails[frame]) for frame in frames if frame in self._tails]
+
+
+def _complete_earlier_turns(lines: dict[int, list[Event]], current: int) -> list[dict[str, Any]]:
+    """Completes the events of an outer loop, except those that a resumed inner loop comes past."""
+    for events in lines.values():
+        events[:] = [event for event in events if not event.done]
+    wrapped = any(not event.seen for events in lines.values() for event in events)
+    records = []
+    for line, events in lines.items():
+        for event in events:
+            if line > current or event.seen and wrapped:
+                records.append(_done(event))
+            event.seen = True
+    return records
 
 
 def _done(event: Event) -> dict[str, Any]:

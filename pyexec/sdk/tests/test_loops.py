@@ -43,11 +43,11 @@ class LoopsTest(unittest.TestCase):
                 names = {}
                 exec(compile(source, path, "exec"), names)
                 reads, (write,), (call,) = ([n for n, line in enumerate(source.splitlines(), 1) if part in line] for part in (".get()", ".set(", "call("))
-                blocks, _ = _loops.blocks(names[f"f{number}"].__code__, write, frozenset(reads), False)
-                got = next(("done" if block.certain else "maybe" for block in blocks if block.first <= call <= block.last), "replayed")
+                blocks, _ = _loops.blocks(names[f"f{number}"].__code__, write, frozenset(reads), frozenset(reads), False)
+                got = next(("done" if block.certain else "maybe" for block in sorted(blocks, key=lambda block: not block.certain) if block.first <= call <= block.last), "replayed")
                 with self.subTest(body):
                     self.assertEqual(got, want)
 
     def test_without_source_nothing_is_certain(self):
-        blocks, _ = _loops.blocks(compile("pass", "<string>", "exec"), 1, frozenset([1]), False)
+        blocks, _ = _loops.blocks(compile("pass", "<string>", "exec"), 1, frozenset([1]), frozenset([1]), False)
         self.assertEqual([block.certain for block in blocks], [False])

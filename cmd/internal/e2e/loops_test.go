@@ -1,0 +1,29 @@
+package e2e
+
+import (
+	_ "embed"
+	"regexp"
+	"testing"
+)
+
+//go:embed testdata/loops/loops.py
+var loops string
+
+// TestCheckpointedLoops runs shapes of loops that the generator of TestLedger does not write.
+func TestCheckpointedLoops(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	m := newMesh(t)
+	m.write("loops.py", loops)
+	n := m.add("--repo", "loops")
+	m.ready()
+	cases := regexp.MustCompile(`@case.*\n(?:async )?def (\w+)`).FindAllStringSubmatch(loops, -1)
+	if len(cases) == 0 {
+		t.Fatal("loops.py has no cases")
+	}
+	for _, c := range cases {
+		if o := n.cli("submit", "loops/"+c[1]); o.status != 0 || o.stderr != "" {
+			t.Errorf("%s: %s", c[1], o)
+		}
+	}
+}

@@ -1,0 +1,178 @@
+"""Durable workflows with checkpoints that crash once. Each checks the effects that took place."""
+
+import asyncio
+import functools
+import os
+import time
+from pathlib import Path
+
+import coflux
+from coflux import Checkpoint, flush, sleep, suspense, task, workflow
+
+position = Checkpoint("position", default=0)
+
+
+@task
+def effect(name, what):
+    with Path(__file__).with_name(name + ".effects").open("a") as file:
+        print(what, file=file)
+
+
+def case(expected):
+    """Makes a strict workflow of a function that takes `do` and `crash`."""
+
+    def decorate(function):
+        name = function.__name__
+
+        def crash():
+            marker = Path(__file__).with_name(name + ".crashed")
+            if not marker.exists():
+                marker.touch()
+                flush()
+                os.kill(os.getpid(), 9)
+
+        @workflow(name=name, durable=True, strict=True)
+        def run():
+            if coroutine := function(functools.partial(effect, name), crash):
+                asyncio.run(coroutine)
+            got = " ".join(Path(__file__).with_name(name + ".effects").read_text().split())
+            assert got == expected, got
+
+        return run
+
+    return decorate
+
+
+def pages(do):
+    while True:
+        page = position.get()
+        do("page")
+        position.set(page + 1)
+        if page >= 1:
+            return
+
+
+@case("page page charge ship")
+def after_a_helper_returned(do, crash):
+    if position.get() < 2:
+        pages(do)
+    do("charge")
+    do("ship")
+    crash()
+
+
+def ship_all(orders, do, crash):
+    for order in orders:
+        do(order)
+        position.set(position.get() + 1)
+        if order == "b":
+            crash()
+
+
+@case("a b c")
+def progress_in_a_helper(do, crash):
+    ship_all("abc", do, crash)
+
+
+@case("work notify work notify")
+def sleep_behind_the_write(do, crash):
+    for i in range(position.get(), 2):
+        do("work")
+        position.set(i + 1)
+        with suspense():
+            sleep(0.1)
+        do("notify")
+
+
+@case("work notify work notify")
+def call_behind_the_write(do, crash):
+    for i in range(position.get(), 2):
+        do("work")
+        position.set(i + 1)
+        do("notify")
+        crash()
+
+
+@case("setup x x setup x x")
+def nested_loops(do, crash):
+    start = position.get()
+    for epoch in range(start // 10, 2):
+        do("setup")
+        for step in range(start % 10 if epoch == start // 10 else 0, 2):
+            do("x")
+            position.set(epoch * 10 + step + 1)
+            if epoch == 1:
+                crash()
+
+
+@case("a b end")
+def reset_after_the_loop(do, crash):
+    for item in "ab"[position.get() :]:
+        do(item)
+        position.update(lambda n: n + 1)
+    position.reset()
+    do("end")
+    marker = Path(__file__).with_name("reset.crashed")
+    if not marker.exists():  # without the flush of crash(), which stores the reset
+        marker.touch()
+        os.kill(os.getpid(), 9)
+
+
+def pending():
+    for i in range(position.get(), 3):
+        yield i
+        position.set(i + 1)
+
+
+@case("x x x")
+def generator_sets_it(do, crash):
+    for i in pending():
+        do("x")
+        if i == 1:
+            crash()
+
+
+@case("0 1 2 3 4")
+def saved_now_and_then(do, crash):
+    for i in range(position.get(), 5):
+        if i == 2:
+            position.set(i)
+        do(i)
+        if i == 3:
+            crash()
+
+
+@case("x x x x x x")
+async def coroutines_in_a_turn(do, crash):
+    async def one():
+        await effect.submit(*do.args, "x")
+
+    while position.get() < 3:
+        await asyncio.gather(one(), one())
+        position.update(lambda n: n + 1)
+        crash()
+
+
+def poll_once(do):
+    do("poll")
+    position.set(position.get() + 1)
+
+
+@case("poll poll poll")
+def turn_in_a_helper(do, crash):
+    while True:
+        if position.get() == 3:
+            break
+        poll_once(do)
+        with suspense():
+            sleep(0.1)
+
+
+@case("True")
+def time_in_a_skipped_block(do, crash):
+    if not position.get():
+        coflux.now()
+        position.set(1)
+        crash()
+    began = time.time()
+    do(coflux.now().timestamp() >= began - 0.001)
