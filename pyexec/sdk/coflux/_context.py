@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextvars
 import os
 import sys
+import time
 from _thread import allocate_lock
 from itertools import count
 
@@ -139,6 +140,10 @@ class Context:
     async def outcome(self, key: Key, timeout_ms: int | None, wait: Wait | None = None) -> dict[str, Any] | None:
         """How the handle ended, as select gives it, while the event loop goes on. wait orders it among other events."""
         if wait is not None:
+            if timeout_ms is not None:  # the loop may be waiting for other things too, so it suspends as a whole
+                self.lonely()
+                wait.suspend_at, timeout_ms = time.monotonic() + timeout_ms / 1000, None
+            wait.key = key
             wait.is_for(key[1])
         number = None if self.known(key) else self._start_select([key], timeout_ms, True, False)
         if number is not None:
@@ -179,6 +184,10 @@ class Context:
         if cancel_remaining:
             params["cancel_remaining"] = True
         return self.start("select", params)
+
+    def suspend_until(self, keys: list[Key]) -> None:
+        """Gives up the process until one of the handles is final. Returns if one already is."""
+        self.finish(self._start_select(keys, 0, True, False))
 
     def _learn(self, keys: list[Key], found: dict[str, Any]) -> tuple[int, dict[str, Any]]:
         winner: int = found["winner"]

@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 _STALL = 10.0
 # Iterations after which an event is handed over although the loop is still busy.
 _MAX_SPINS = 100
+# How many handles a suspended execution can wait for (scheduler/suspend.go).
+_MAX_HANDLES = 1000
 
 
 def waiting() -> AbstractContextManager[Wait | None]:
@@ -58,8 +60,6 @@ class _Event:
         self.variables = copy_context()
         self.handle: asyncio.TimerHandle | None = None
         self.deliver: Callable[[], object] = lambda: None
-        self.wake_at: float | None = None  # of a sleep that may give up the process
-        self.give_up: Callable[[], None] = lambda: None
 
 
 class Wait(_Event):
@@ -68,6 +68,10 @@ class Wait(_Event):
     def __init__(self, order: Order) -> None:
         super().__init__("result")
         self._order = order
+        self.key: _context.Key | None = None  # of the handle
+        self.suspend_at: float | None = None  # inside suspense, on the monotonic clock
+        self.wake_at: float | None = None  # of a sleep that may give up the process
+        self.give_up: Callable[[], None] = lambda: None
 
     def is_for(self, name: str) -> None:
         self.name = name
@@ -93,6 +97,7 @@ class Order:
         self._scheduled = False
         self._spins = 0
         self._stall: asyncio.TimerHandle | None = None
+        self._suspense: asyncio.TimerHandle | None = None
         self._diverged = False
         self._ahead = 0.0  # seconds by which replayed timers have advanced the loop's clock
         self._prune_at = 64
@@ -158,6 +163,7 @@ class Order:
             self._deliver(event)
         else:
             self._give_up_if_asleep()
+            self._suspend_if_due()
 
     def _replay(self) -> bool:
         """Follows the history. Returns False if it has nothing to say about the next event."""
@@ -212,6 +218,21 @@ class Order:
         if not self._timers and sockets <= 1:
             min(self._waits, key=lambda wait: wait.wake_at or 0).give_up()
 
+    def _suspend_if_due(self) -> None:
+        """Gives up the process inside suspense, if nothing but the end of a handle can happen."""
+        if len(self._waits) > _MAX_HANDLES or any(wait.key is None for wait in self._waits):
+            return
+        due = min((wait.suspend_at for wait in self._waits if wait.suspend_at is not None), default=None)
+        self._prune()
+        if due is None or self._timers:
+            return
+        if self._suspense is not None:
+            self._suspense.cancel()
+        if (left := due - time.monotonic()) > 0:
+            self._suspense = _replay.call_at(self.loop, self.loop.time() + left, self.schedule)
+        else:
+            _context.current().suspend_until(sorted({wait.key for wait in self._waits if wait.key is not None}))
+
     def _is_contended(self) -> bool:
         if len(self._waits) == 1:
             self._prune()
@@ -235,7 +256,8 @@ class Order:
         self._prune_at = 64 + 2 * len(self._timers)
 
     def _remove(self, event: _Event) -> None:
-        self._waits.discard(event)
+        if isinstance(event, Wait):
+            self._waits.discard(event)
         self._timers.pop(event, None)
         self._arrived.pop(event, None)
         key = (event.kind, event.name or "")
