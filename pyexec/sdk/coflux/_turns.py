@@ -124,7 +124,7 @@ class Turns:
                 elif block.loop and block is not loops[0]:
                     records += _complete_earlier_turns(inside, frame.f_lineno)
                 else:
-                    self._start_tail(frame, block, lambda: not inside and unchanged())
+                    self._start_tail(frame, block, bool(inside), unchanged)
                     indexed = block.indexed if len(loops) == 1 else frozenset()
                     events = [event for line in inside for event in lines.pop(line) if not (line in indexed and event.caller == id(frame))]
                     records += [_done(event) for event in self._expiring + events if not event.done]
@@ -154,10 +154,10 @@ class Turns:
                 found += [(frame, block) for block in blocks]
         return found[::-1]
 
-    def _start_tail(self, frame: FrameType, block: Block, restarts: Callable[[], bool]) -> None:
+    def _start_tail(self, frame: FrameType, block: Block, follows_events: bool, unchanged: Callable[[], bool]) -> None:
         # A loop that first stores where it is, unchanged at first, resumes with the same turn.
         if (site := (frame.f_code, frame.f_lineno)) not in self._restarts:
-            self._restarts[site] = restarts()
+            self._restarts[site] = not follows_events and unchanged()
         if not self._restarts[site]:
             self._tails[frame] = block
 
