@@ -97,7 +97,7 @@ var operations = map[string]func(*matrix){
 		x.failed()
 		x.nodes[0].said("", "history", "set", "--archive-after", "1s")
 		await(x.t, patience, func() string {
-			if got, want := x.packedRuns(x.nodes[0]), len(x.pairs)+2; got != want { // with upstream and handler
+			if got, want := x.packedRuns(x.nodes[0]), len(x.runs(x.nodes[0])); got != want {
 				return fmt.Sprintf("%d runs are archived, want %d\n%s", got, want, x.nodes[0].cli("runs", "list", "--limit", "100"))
 			}
 			return ""
