@@ -143,6 +143,10 @@ type StreamWait struct {
 type CheckpointUpdate struct {
 	Set   map[string]Value `json:"set"`
 	Reset []string         `json:"reset"`
+	// Remember keeps the values that this update replaces. TakeBack swaps checkpoints with the values
+	// that were remembered for them.
+	Remember bool     `json:"remember"`
+	TakeBack []string `json:"take_back"`
 	// Observations are added to the step's history in the same commit. Only the node reads them.
 	Observations json.RawMessage `json:"observations"`
 	// Strict is the option of the workflow, nil if the run has it already.

@@ -91,17 +91,19 @@ func (c placedCall) first() string {
 
 // replay works out a history by going through the attempts of a step in order.
 type replay struct {
-	v           *state.View
-	strict      bool
-	workflow    bool // the step is the root of its run
-	observed    []placedObservation
-	done        []state.Observation // completed turns stay, like the checkpoints that completed them
-	skipped     map[int64]bool
-	lastID      int64
-	calls       []placedCall // that the next attempt is expected to repeat
-	effects     []position   // of all calls and prompts, in order
-	forgotten   string
-	suspensions int
+	v        *state.View
+	strict   bool
+	workflow bool // the step is the root of its run
+	observed []placedObservation
+	done     []state.Observation // completed turns stay, like the checkpoints that completed them
+	// turn has the done and skip records since the latest ObservedTurn, and undone those of an ObservedUndo.
+	turn, undone []placedObservation
+	skipped      map[int64]bool
+	lastID       int64
+	calls        []placedCall // that the next attempt is expected to repeat
+	effects      []position   // of all calls and prompts, in order
+	forgotten    string
+	suspensions  int
 	// asOf is when the attempt began that is being worked out. What has happened since must not
 	// change what it replayed.
 	asOf int64
@@ -142,7 +144,7 @@ func (r *replay) add(e *state.Execution) {
 	if len(r.effects) > known {
 		r.suspensions = 0
 	}
-	known = len(r.observed)
+	known, r.turn, r.undone = len(r.observed), nil, nil
 	var batch []state.Observation
 	for row := range r.v.Observations(e.ID()) {
 		if batch = append(batch, row.List...); !row.More {
@@ -160,8 +162,26 @@ func (r *replay) observe(o placedObservation) {
 	switch o.Kind {
 	case state.ObservedSkip:
 		r.skipped[o.Value] = true
+		r.turn = append(r.turn, o)
 	case state.ObservedDone:
 		r.done = append(r.done, o.Observation)
+		r.turn = append(r.turn, o)
+	case state.ObservedTurn:
+		r.turn = nil
+	case state.ObservedUndo:
+		for _, each := range r.turn {
+			if each.Kind == state.ObservedSkip {
+				delete(r.skipped, each.Value)
+			} else {
+				r.done = r.done[:len(r.done)-1]
+			}
+		}
+		r.undone, r.turn = r.turn, nil
+	case state.ObservedRedo:
+		for _, each := range r.undone {
+			r.observe(each)
+		}
+		r.undone = nil
 	case state.ObservedCheckpoint:
 		r.calls = r.calls[r.callsBefore(o.at):]
 	default:

@@ -27,7 +27,12 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	}
 	begun := d.Execution(state.ExecutionID{Run: parent.Run, Step: parent.Step, Attempt: cmp.Or(parent.ReplaysFrom, parent.Attempt)})
 	keep := begun.KeepsFailures || d.Run(parent.Run).Strict && !begun.ForgetsFailures
-	if !keep && compensated(&d.View, inner) {
+	switch {
+	case !compensated(&d.View, inner):
+	case keep:
+		d.record(parent, &Observed{Warning: step.Target + " made calls after the failure that ended it, and that failure is kept, so it will fail again. " +
+			"'coflux runs rerun --keep-failures=false' starts it afresh."})
+	default:
 		d.record(parent, &Observed{Warning: step.Target + " made calls after the failure that ended it, perhaps to undo its work. " +
 			"So it starts afresh, and its completed calls run again."})
 		return nil, nil

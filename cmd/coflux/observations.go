@@ -45,8 +45,16 @@ func (*runsObservationsOptions) run(ctx context.Context, a *app, args []string) 
 	case len(doc.Value.Observations) == 0:
 		a.say("Nothing was recorded. Only steps of durable runs record observations.")
 	}
+	done := 0
 	for _, o := range doc.Value.Observations {
-		fmt.Fprintln(a.stdout, printable(observationText(o)))
+		if o.Kind == "done" {
+			done++
+		} else {
+			fmt.Fprintln(a.stdout, printable(observationText(o)))
+		}
+	}
+	if done > 0 {
+		fmt.Fprintf(a.stdout, "checkpoints have completed turns with %s\n", count(done, "record"))
 	}
 	return nil
 }
@@ -78,8 +86,6 @@ func observationText(o client.Observation) string {
 		return fmt.Sprintf("slept from %s for %s", timeText(o.At), shortDuration(time.Duration(length)*time.Millisecond))
 	case "call":
 		return "a call with a memo option was answered by " + name
-	case "done":
-		return "a checkpoint completed a call"
 	}
 	return o.Kind + " " + name
 }
@@ -92,7 +98,8 @@ func (a *app) confirmForgetting(ctx context.Context, c *client.Client, workspace
 		return nil // an older node has no observations, and the request itself reports other errors
 	}
 	if doc.Value.Strict && keptIfStrict {
-		a.say("%s. The run is strict, so that failure stays. --keep-failures=false runs the step again.", doc.Value.HandledFailure)
+		a.say("%s. The run is strict, so that failure stays, and the step does not run again. To run it, use 'coflux runs rerun --keep-failures=false %s'.",
+			doc.Value.HandledFailure, e.run)
 		return nil
 	}
 	a.say("warning: %s. If that step succeeds now, the workflow takes its other path as well.%s", doc.Value.HandledFailure, remedy)

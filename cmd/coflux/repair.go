@@ -141,7 +141,8 @@ func (o *goOnOptions) agree(ctx context.Context, a *app, c *client.Client, works
 	_, err := c.RepairStep(patient, workspace, trial)
 	if e, _ := parseExecution(r.Step); err == nil && !r.Alone {
 		e.step = 1
-		return a.confirmForgetting(ctx, c, workspace, e, o.yes, false, "")
+		codeOnly := len(r.Arguments) == 0 && r.Result == "" && r.ResultValue == ""
+		return a.confirmForgetting(ctx, c, workspace, e, o.yes, codeOnly, "")
 	}
 	if !client.IsCode(err, client.CodeWouldRepeat) {
 		return err

@@ -63,6 +63,11 @@ const (
 	ObservedDone ObservationKind = "done"
 	// ObservedSkip: the observation with the ID Value will not be made again.
 	ObservedSkip ObservationKind = "skip"
+	// ObservedTurn precedes the done and skip records of a turn that may be the last of its loop.
+	// ObservedUndo takes those back, and ObservedRedo restores them (sdk/coflux/_last_turn.py).
+	ObservedTurn ObservationKind = "turn"
+	ObservedUndo ObservationKind = "undo"
+	ObservedRedo ObservationKind = "redo"
 )
 
 func (*Observations) table() Table { return TableHistory }

@@ -85,7 +85,7 @@ func (a *Agent) assigned(w *wire.Assign) {
 	e := &execution{a: a, id: w.Execution, run: id.Run, assign: w, selects: map[int64]*selecting{}, files: newAssetFiles(), accepted: a.Clock(),
 		reads: map[int64]*subscription{}, idleWaits: map[int64]bool{}, backlog: semaphore.NewWeighted(maxBacklog)}
 	e.ctx, e.cancel = context.WithCancel(a.Ctx)
-	e.history = newHistory(w.History)
+	e.history = newHistory(w.History, w.Checkpoints)
 	e.series = newSeries(e.keepMetric, e.warnMetric)
 	a.executions[e.id] = e
 	a.stir()

@@ -68,11 +68,12 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 		if len(writes) > 0 && e.failIfHeld() { // the checkpoint would claim that the held call was made
 			return
 		}
+		urgent := len(writes) == 0 // observations on their own precede a request that they may have influenced
+		writes = e.history.track(writes, &update)
 		e.a.mu.Lock()
 		observed, err := e.observedLocked(&update)
 		e.unsaved.observed = append(e.unsaved.observed, observed...)
-		// Observations on their own precede a request that they may have influenced.
-		if e.unsaved.add(writes...); e.saving == 0 || e.unsaved.bytes > maxUnsaved || len(writes) == 0 {
+		if e.unsaved.add(writes...); e.saving == 0 || e.unsaved.bytes > maxUnsaved || urgent {
 			e.saveLocked()
 		}
 		e.a.mu.Unlock()

@@ -20,7 +20,7 @@ const (
 )
 
 // history is what an execution of a durable run replays and records. It is guarded by a.mu, except
-// that effects may read what only it writes: done, answers, callOf and strict.
+// that effects may read what only it writes: done, answers, callOf, current, former and strict.
 type history struct {
 	// done maps the calls of completed turns to the call site that may repeat them, "" for none.
 	done map[string]string
@@ -29,19 +29,25 @@ type history struct {
 	// callOf maps the request numbers of this attempt to calls, and callsOf maps execution ids.
 	callOf  map[int64]string
 	callsOf map[string][]string
-	size    int   // observations of all attempts
-	batches int64 // sent by this attempt
-	strict  bool
+	// current and former are the values of checkpoints, and the remembered ones. nil means not set.
+	current, former map[string]*state.Value
+	size            int   // observations of all attempts
+	batches         int64 // sent by this attempt
+	strict          bool
 	divergence
 }
 
 // newHistory returns nil if nothing is recorded.
-func newHistory(h *scheduler.History) *history {
+func newHistory(h *scheduler.History, checkpoints []scheduler.CheckpointWrite) *history {
 	if h == nil || h.Unavailable != "" {
 		return nil
 	}
 	own := &history{done: map[string]string{}, answers: map[string]string{}, callOf: map[int64]string{}, callsOf: map[string][]string{},
 		size: len(h.Observations), strict: h.Strict, divergence: newDivergence(h.Calls)}
+	own.current, own.former = map[string]*state.Value{}, map[string]*state.Value{}
+	for _, c := range checkpoints {
+		own.current[c.Name] = c.Value
+	}
 	for _, o := range h.Observations {
 		switch {
 		case o.Kind == state.ObservedDone:
@@ -53,8 +59,22 @@ func newHistory(h *scheduler.History) *history {
 	return own
 }
 
-// mapPrefix starts the Call of a parallel map, which Python counts itself.
-const mapPrefix = "map "
+// track notes the values of checkpoints, and adds the writes that take some of them back.
+func (h *history) track(writes []scheduler.CheckpointWrite, update *pyexec.CheckpointUpdate) []scheduler.CheckpointWrite {
+	if h == nil {
+		return writes
+	}
+	for _, name := range update.TakeBack {
+		writes = append(writes, scheduler.CheckpointWrite{Name: name, Value: h.former[name]})
+	}
+	for _, w := range writes {
+		if update.Remember || len(update.TakeBack) > 0 {
+			h.former[w.Name] = h.current[w.Name]
+		}
+		h.current[w.Name] = w.Value
+	}
+	return writes
+}
 
 // historyForPython returns the part of the history that the process replays, nil outside of a durable run.
 func (e *execution) historyForPython() *pyexec.History {
@@ -67,14 +87,13 @@ func (e *execution) historyForPython() *pyexec.History {
 	}
 	given := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls)}
 	list := slices.DeleteFunc(slices.Clone(h.Observations), func(o state.Observation) bool {
-		return o.Kind == state.ObservedCall || o.Kind == state.ObservedDone && !strings.HasPrefix(o.Call, mapPrefix)
+		return o.Kind == state.ObservedCall || o.Kind == state.ObservedDone && strings.Contains(o.Call, "#") // named by identify
 	})
 	if len(list) > 0 {
 		given.Observations, _ = json.Marshal(list) // strings and numbers only
 	}
 	if h.Forgotten != "" {
-		e.warn("In an earlier attempt, " + h.Forgotten + ". That step now runs again, so the workflow may take another path as well. " +
-			"'coflux runs rerun --keep-failures' and strict=True keep such a failure.")
+		e.warn("In an earlier attempt, " + h.Forgotten + ". This attempt does not replay that failure, so the workflow may take its other path as well.")
 	}
 	return given
 }
@@ -151,7 +170,7 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 		switch o.Kind {
 		case state.ObservedSkip:
 			h.size--
-		case state.ObservedCheckpoint:
+		case state.ObservedCheckpoint, state.ObservedTurn:
 		default:
 			h.size++
 		}

@@ -157,7 +157,9 @@ func (s section) advantage(phrase string, stems []string) float64 {
 	heading := strings.ToLower(cmp.Or(s.Heading, s.Page))
 	switch name := strings.Trim(phrase, `-=@()"`); {
 	case slices.Equal(wanted(strings.TrimPrefix(heading, "coflux ")), stems):
-		factor = 2
+		if factor = 2; strings.HasPrefix(heading, "coflux ") { // the query is the name of a command
+			factor = 3
+		}
 	case s.Heading == "" && len(stems) == 1 && slices.Contains(wanted(heading), stems[0]):
 		factor = 1.5
 	case words.FindString(name) != name && strings.Contains(heading+" "+strings.ToLower(s.text), name):

@@ -55,5 +55,5 @@ var mutations = []struct {
 	{"caught error", planted.Bug{"a failure does not stand", "", "scheduler/replay.go", "next.ReplaysFrom = cmp.Or(e.ReplaysFrom, e.Attempt)", "next.ReplaysFrom = 0 * cmp.Or(e.ReplaysFrom, e.Attempt)"}},
 	{"now", planted.Bug{"the time is not replayed", "", sdkDir + "_history.py", `self._replay("now", "") or `, ""}},
 	{"sleep", planted.Bug{"a sleep starts again", "", sdkDir + "_history.py", `if found := self._replay("sleep", key):`, "if found := None:"}},
-	{"checkpointed while", planted.Bug{"a checkpoint completes no turn", "", sdkDir + "_turns.py", "records += [_done(event) for event in self._expiring + events if not event.done]", "pass"}},
+	{"checkpointed while", planted.Bug{"a checkpoint completes no turn", "", sdkDir + "_turns.py", "events, self._expiring = self._expiring + self._take(frame, block, indexed), []", "events = []"}},
 }

@@ -210,8 +210,7 @@ def _change(values: dict[str, Any], name: str, sent: dict[str, object] | None, u
         if sent is None and history.has_called() and not _context.current().writing:
             history.resets.add(name)
         else:
-            history.resets.discard(name)
-            _send({name: sent}, history.get_turns().write(name, unchanged))
+            history.write(name, {"reset": [name]} if sent is None else {"set": {name: sent}}, unchanged)
     else:
         _send({name: sent})
 

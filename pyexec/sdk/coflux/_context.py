@@ -187,7 +187,9 @@ class Context:
 
     def suspend_until(self, keys: list[Key]) -> None:
         """Gives up the process until one of the handles is final. Returns if one already is."""
-        self.finish(self._start_select(keys, 0, True, False))
+        if self.finish(self._start_select(keys, 0, True, False)) is None:
+            self.channel.drain()  # the other waits may have been answered meanwhile, and must not go on
+            os._exit(0)
 
     def _learn(self, keys: list[Key], found: dict[str, Any]) -> tuple[int, dict[str, Any]]:
         winner: int = found["winner"]

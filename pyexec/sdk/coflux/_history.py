@@ -19,6 +19,7 @@ from coflux._stack import stack
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from types import FrameType
     from typing import Any, TypeAlias
 
@@ -128,6 +129,7 @@ class History:
     def end(self, raised: bool) -> None:
         """Sends what is held back until the function ends, and the failures that it has not handled."""
         with self._lock:
+            self._take_back_last_turn() if raised else self._redo_last_turn()
             self.send_resets()
             if raised and self._called_since_failure:
                 self._unsent += [{"kind": "uncaught", "key": name, "request": self._context.channel.next_request} for name in self._unhandled]
@@ -186,6 +188,10 @@ class History:
             self._unsent.append({"kind": "done", "call": f"map {number}"})
         return number
 
+    def lost_variables(self) -> list[str]:
+        """Returns the variables that have collected the results of turns which are now skipped."""
+        return [key.removeprefix("variable ") for kind, key in self._recorded if kind == "done" and key.startswith("variable ")]
+
     def add(self, kind: str, key: str, value: int = 0) -> Observation:
         """Records a new observation. Empty polls and timers are counted while they repeat."""
         with self._lock:
@@ -237,6 +243,7 @@ class History:
     def request(self, method: str, params: dict[str, object]) -> int:
         """Sends a request, behind the observations that it may depend on."""
         with self._lock:
+            self._take_back_last_turn()
             if method in EFFECTS:
                 self.flush()
             elif method == "select" and params.get("timeout_ms") != 0 and self._unsent and self._unsent[-1]["kind"] not in ("empty", "timer"):
@@ -273,6 +280,27 @@ class History:
                 if params or observations:
                     self._context.channel.notify("checkpoint_update", {"execution_id": self._context.execution_id, **params, "observations": observations or []})
 
+    def write(self, name: str, params: dict[str, object], unchanged: Callable[[], bool]) -> None:
+        """Sends a change of a checkpoint, with the records of what it completes."""
+        with self._lock:
+            turns = self.get_turns()
+            self.resets.discard(name)
+            self._take_back_last_turn()
+            if name in turns.last_turn.taken_back:
+                self._redo_last_turn()
+            if turns.last_turn.write(name, stack()):
+                params["remember"] = True
+            self.flush(params, turns.write(name, unchanged))
+
+    def _take_back_last_turn(self) -> None:
+        if self._turns is not None and (names := self._turns.last_turn.take_back()):
+            self.flush({"take_back": names}, [{"kind": "undo"}])
+
+    def _redo_last_turn(self) -> None:
+        if self._turns is not None and (names := self._turns.last_turn.taken_back):
+            self._turns.last_turn.taken_back = []
+            self.flush({"take_back": names}, [{"kind": "redo"}])
+
     def send_resets(self) -> None:
         with self._lock:
             if self.resets:
@@ -281,6 +309,8 @@ class History:
 
     def suspending(self, caller: FrameType) -> None:
         """Warns about a suspend() that has ended several attempts in a row that got no further."""
+        self._take_back_last_turn()
+        self._redo_last_turn()  # the function starts over, with the checkpoints as it has set them
         self.send_resets()
         if self._suspensions == 3 and not self.wrote_checkpoint:
             place = f"{os.path.basename(caller.f_code.co_filename)}, line {caller.f_lineno}"

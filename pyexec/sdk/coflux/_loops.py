@@ -32,14 +32,17 @@ class Block(NamedTuple):
     tail: range = range(0)  # the lines that follow the write within its turn
     final: int = 0  # the line of the last statement among those
     indexed: frozenset[int] = frozenset()  # lines whose calls get the number of the turn
+    tests_last: bool = False  # the loop may end after a write, so a resumed one would take another turn
+    collects: str = ""  # a variable that a resumed loop has only the later turns in
 
 
 @functools.cache
-def blocks(code: CodeType, line: int, reads: frozenset[int], own: frozenset[int], inherited: bool) -> tuple[list[Block], bool]:
+def blocks(code: CodeType, line: int, reads: frozenset[int], own: frozenset[int], calls: frozenset[int], inherited: bool) -> tuple[list[Block], bool]:
     """Returns what a write at a line completes, outermost first, and whether the line passes the value on.
 
     reads: the lines at which the checkpoint was read.
     own: those of them that did not leave the reading to the function that the line calls.
+    calls: the lines that have called tasks.
     inherited: whether the arguments of the function depend on the checkpoint.
     """
     tree = _parse(code.co_filename)
@@ -51,18 +54,31 @@ def blocks(code: CodeType, line: int, reads: frozenset[int], own: frozenset[int]
         return [], inherited
     function, path = path[start], path[start:]
     assert isinstance(function, _FUNCTIONS)
+    later = _reads_of(function, path[-1])  # a test at the end of the loop has not run yet
+    reads, own = reads | later, own | later
     flow, found = _Flow(function, reads, inherited), []
     for index, node in enumerate(path):
         if isinstance(node, ast.If) and line <= _last(node.test):
             continue  # the write is in a function that the condition calls
-        if block := flow.block(node, path[:index], None if line in reads - own else path[-1]):
+        if block := flow.block(node, path[:index], calls, line in reads - own):
             tail = _tail(path[index:], line)
             nested = any(isinstance(each, _LOOPS) for each in path[:index]) or _suspends(list(ast.walk(function)))
             found.append(block._replace(
                 loop=isinstance(node, _LOOPS), tail=range(line + 1, _last(tail) + 1) if tail else range(0), final=tail.lineno if tail else 0,
                 indexed=frozenset() if nested else _indexed(node),
+                tests_last=flow.tests_last(node, line), collects=flow.collected(node, function),
             ))  # fmt: skip
     return found, _Flow(function, own, inherited).depends(path[-1])
+
+
+def _reads_of(function: ast.stmt, write: ast.stmt) -> frozenset[int]:
+    """Returns the lines that read a checkpoint through the name by which a statement sets it."""
+
+    def methods(node: ast.stmt, names: tuple[str, ...]) -> list[ast.Attribute]:
+        return [each for each in ast.walk(node) if isinstance(each, ast.Attribute) and each.attr in names]
+
+    receivers = {_path(each.value) for each in methods(write, ("set", "update"))[:1] if not hasattr(write, "body")} - {""}
+    return frozenset(each.lineno for each in methods(function, ("get", "is_set", "update")) if _path(each.value) in receivers)
 
 
 def _tail(path: list[ast.stmt], line: int) -> ast.stmt | None:
@@ -98,17 +114,17 @@ class _Flow:
     def __init__(self, function: ast.FunctionDef | ast.AsyncFunctionDef, reads: frozenset[int], inherited: bool) -> None:
         self._reads = reads
         self._names = {node.arg for node in ast.walk(function.args) if isinstance(node, ast.arg)} if inherited else set()
-        assignments = list(_assignments(function))
+        self._assignments = assignments = list(_assignments(function))
         while more := {name for name, value in assignments if name not in self._names and self.depends(value)}:
             self._names |= more
 
     def depends(self, node: ast.stmt | ast.expr) -> bool:
         return any(node.lineno <= line <= _last(node) for line in self._reads) or not self._names.isdisjoint(_mentions(node))
 
-    def block(self, node: ast.stmt, outer: list[ast.stmt], write: ast.stmt | None) -> Block | None:
+    def block(self, node: ast.stmt, outer: list[ast.stmt], calls: frozenset[int], delegated: bool) -> Block | None:
         """Returns the part of a statement around the write that a resumed function skips.
 
-        write is None if a function that the statement calls both reads and sets the checkpoint.
+        delegated: a function that the statement calls both reads and sets the checkpoint.
         """
         if isinstance(node, _FOR):
             if self.depends(node.iter):
@@ -121,11 +137,11 @@ class _Flow:
             tests = [node.test, *(guard.test for guard in self._guards(node, (ast.Break, ast.Return, ast.Continue)))]
             # A counter that the checkpoint does not restore starts again.
             counters = {_path(each.target) for each in ast.walk(node) if isinstance(each, ast.AugAssign)} - self._names
-            others = [each for each in _own_statements(node) if isinstance(each, ast.stmt) and each is not write and not hasattr(each, "body")]
-            loops = [each for each in ast.walk(node) if isinstance(each, _LOOPS) and each is not node]
-            uses = isinstance(node.test, ast.Constant) and (write is not None or not counters) and any(self.depends(each) for each in [*others, *loops])
-            if uses or any(map(self.depends, tests)):
+            if isinstance(node.test, ast.Constant) and not (delegated and counters) and self._feeds(node, calls) or any(map(self.depends, tests)):
                 return Block(node.lineno, _last(node), counters.isdisjoint(_mentions(node.test)) and not self._polls(node, node.body))
+            exits = [each.test for each in _own_statements(node) if isinstance(each, ast.If) and isinstance(each.body[-1], (ast.Break, ast.Return))]
+            if isinstance(node.test, ast.Constant) and any(isinstance(each, ast.Call) and isinstance(each.func, ast.Name) and not each.args for test in exits for each in ast.walk(test)):
+                return Block(node.lineno, _last(node), False)  # a test such as finished() may read the checkpoint
         elif isinstance(node, ast.If) and self.depends(node.test):
             body = node.body + node.orelse
             repeats = _suspends(body) or any(isinstance(each, _LOOPS) for each in outer)
@@ -135,6 +151,34 @@ class _Flow:
                 return Block(guards[0].lineno, _last(node), not self._polls(node, node.body))
             return Block(min(self._reads), _last(node), False)
         return None
+
+    def _feeds(self, loop: ast.While, calls: frozenset[int]) -> bool:
+        """Reports whether the checkpoint reaches a call of a task in a loop, or a loop inside it."""
+        headers = [each.iter if isinstance(each, _FOR) else each.test for each in ast.walk(loop) if isinstance(each, _LOOPS)]
+        made = [each for each in ast.walk(loop) if isinstance(each, ast.Call) and not calls.isdisjoint(range(each.lineno, _last(each) + 1))]
+        return any(self.depends(each) for each in [*headers, *made])
+
+    def tests_last(self, loop: ast.stmt, write: int) -> bool:
+        """Reports whether a loop can end for a reason that its first test does not see on resume."""
+        if not isinstance(loop, _LOOPS):
+            return False
+        if any(isinstance(each, (ast.Break, ast.Return)) and each.lineno >= write for each in _own_statements(loop)):
+            return True
+        initial = {name: value for name, value in sorted(self._assignments, key=lambda each: each[1].lineno) if value.lineno < loop.lineno}
+        changed = {name for name, value in self._assignments if loop.lineno < value.lineno <= _last(loop)}
+        return isinstance(loop, ast.While) and any(not self.depends(initial[name]) for name in _mentions(loop.test) & changed & initial.keys())
+
+    def collected(self, loop: ast.stmt, function: ast.stmt) -> str:
+        """Returns a variable that starts empty, grows in a loop and is used after it, or ""."""
+        grown = {_path(each.target) for each in ast.walk(loop) if isinstance(each, ast.AugAssign)}
+        for each in ast.walk(loop):
+            if isinstance(each, ast.Call) and isinstance(each.func, ast.Attribute) and each.func.attr in ("append", "extend", "add", "insert"):
+                grown.add(_path(each.func.value))
+            elif isinstance(each, ast.Subscript) and isinstance(each.ctx, ast.Store):
+                grown.add(_path(each))
+        fresh = {name for name, value in self._assignments if value.lineno < loop.lineno and not _mentions(value) - {"list", "dict", "set"}}
+        used = {each.id for each in ast.walk(function) if isinstance(each, ast.Name) and each.lineno > _last(loop)}
+        return min(grown & fresh & used, default="") if isinstance(loop, _LOOPS) else ""
 
     def _polls(self, node: ast.stmt, body: list[ast.stmt]) -> bool:
         """Reports whether a block may suspend in order to poll the same calls again.

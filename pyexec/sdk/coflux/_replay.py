@@ -17,6 +17,11 @@ if TYPE_CHECKING:
     from coflux._context import Context
     from coflux._target import Target
 
+_LOST_VARIABLE = (
+    "{} has resumed behind the turns of a loop that its checkpoint had completed, so the variable {!r} lacks what those turns collected. "
+    "Keep it in a checkpoint too, or remove the checkpoint: a durable workflow finds its calls without one."
+)
+
 _watcher: Watcher | None = None
 
 # asyncio's own BaseEventLoop.call_at, once it is replaced.
@@ -34,6 +39,8 @@ def begin(context: Context, target: Target[..., Any], given: dict[str, Any]) -> 
     if context.is_workflow and history.strict != target.strict:
         history.strict = target.strict
         history.flush({"strict": target.strict})
+    for name in history.lost_variables():
+        history.flush({"warnings": [_LOST_VARIABLE.format(target.name, name)]})
     _watch_asyncio()
     if end := history.unfinished_sleep():
         from coflux import _time

@@ -31,7 +31,7 @@ class Snapshot:
 
     def __init__(self, frames: list[FrameType]) -> None:
         asyncio = sys.modules.get("asyncio")
-        self._frames, self._thread = frames, get_ident()
+        self.frames, self._thread = frames, get_ident()
         self._task = asyncio.current_task() if asyncio is not None and asyncio._get_running_loop() is not None else None
 
     def live(self) -> list[FrameType]:
@@ -45,4 +45,4 @@ class Snapshot:
         while hasattr(coroutine, "cr_frame"):
             running.add(coroutine.cr_frame)
             coroutine = coroutine.cr_await
-        return [frame for frame in self._frames if frame in running]
+        return [frame for frame in self.frames if frame in running]

@@ -100,7 +100,7 @@ def _start(context: _context.Context, seconds: float) -> int:
 def _can_resume() -> bool:
     """Reports whether a replay would come back to this place, or to one that is as good."""
     history = _context.current().history
-    return history is not None and (history.turns is None or not history.turns.would_skip())
+    return history is not None and (history.turns is None or history.turns.is_safe_to_replay())
 
 
 def _give_up(end: float, patience_ms: int | None) -> None:

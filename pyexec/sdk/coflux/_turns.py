@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextvars
 from _thread import RLock, get_ident
 
+from coflux._last_turn import LastTurn
 from coflux._stack import Snapshot, stack
 
 TYPE_CHECKING = False
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
 
     from coflux._channel import Channel
     from coflux._loops import Block
+
+_GENERATOR = 0x220  # inspect.CO_GENERATOR and CO_ASYNC_GENERATOR
 
 # Where each checkpoint was last read. An asyncio task inherits that from its creator, because its
 # own stack does not show the loop that it belongs to.
@@ -49,17 +52,23 @@ class Turns:
         self._events: dict[tuple[int, CodeType], dict[int, list[Event]]] = {}  # by frame and line
         # By code and checkpoint: the lines that read it, each with the function it called for that.
         self._reads: dict[tuple[CodeType, str], set[tuple[int, CodeType | None]]] = {}
+        self._call_lines: dict[CodeType, set[int]] = {}
         self._latest_readers: dict[str, Snapshot] = {}  # for threads, which inherit nothing
         self._restarts: dict[tuple[CodeType, int], bool] = {}  # by write: it marks the start of a turn
         self._tails: dict[FrameType, Block] = {}  # the blocks whose checkpoint is set for this turn
         self._expiring: list[Event] = []
         self._called = False  # since the last write
+        self._unsettled: set[str] = set()  # checkpoints that a replay would read changed, and change again
+        self._collected: set[str] = set()  # variables that a replay would lose
+        self.last_turn = LastTurn()
         self._collectors: dict[object, list[Event]] = {}  # by loop over a stream, which knows its turns
 
     def call(self, params: dict[str, object]) -> list[dict[str, Any]]:
         """Notes the call or prompt that is sent next, and returns the records to send ahead of it."""
         frames, number = stack(), self._channel.next_request
         params["site"] = site = " ".join(f"{frame.f_code.co_name}:{frame.f_lineno}" for frame in frames[:3]) or "?"
+        for frame in self._with_readers(frames):
+            self._call_lines.setdefault(frame.f_code, set()).add(frame.f_lineno)
         tail = self._note(Event("call", number, site, id(frames[0]) if frames else 0), frames)
         if tail is None:
             self._called = True
@@ -79,11 +88,11 @@ class Turns:
         """Reports whether the code is behind the write that completed the current turn."""
         return any(block.certain or not block.loop for _, block in self._current_tails(stack()))
 
-    def would_skip(self) -> bool:
-        """Reports whether a replay from here would skip the statements after the current one."""
+    def is_safe_to_replay(self) -> bool:
+        """Reports whether a replay would neither skip the rest of this turn nor have other values."""
         frames = stack()
         tails = self._current_tails(self._with_readers(frames))
-        return any(frame not in frames[:1] or frame.f_lineno < block.final for frame, block in tails)
+        return not self._unsettled and not self._collected and all(frame in frames[:1] and frame.f_lineno >= block.final for frame, block in tails)
 
     def until_next_checkpoint(self, number: int) -> None:
         """Drops an observation with the next turn that is completed."""
@@ -102,6 +111,7 @@ class Turns:
         frames = stack()
         with self._lock:
             self._current_tails(frames)
+            self.last_turn.advance()
             for frame, callee in zip(frames, [None, *frames]):
                 self._reads.setdefault((frame.f_code, name), set()).add((frame.f_lineno, callee.f_code if callee else None))
             self._latest_readers[name] = snapshot = Snapshot(frames)
@@ -112,28 +122,35 @@ class Turns:
         records: list[dict[str, Any]] = []
         with self._lock:
             blocks = self._blocks(name)
-            loops = [block for _, block in blocks if block.certain and block.loop]
+            loops = [(frame, block) for frame, block in blocks if block.certain and block.loop]
+            if name in self._latest_readers and not self.is_turn_complete():
+                self._unsettled.add(name)
             for frame, block in blocks:
-                lines = self._events.get((id(frame), frame.f_code), {})
-                inside = {line: events for line, events in lines.items() if block.first <= line <= block.last}
                 if not block.certain:
-                    events = [event for line in inside for event in lines.pop(line) if not event.done]
+                    events = self._take(frame, block)
                     records += [{"kind": "done", "value": call.number, "key": call.site} for call in events if call.kind == "call"]
-                    records += [_done(event) for event in events if event.kind != "call" and not block.loop]
+                    records += _complete([event for event in events if event.kind != "call" and not block.loop])
                     self._tails.setdefault(frame, block)
-                elif block.loop and block is not loops[0]:
-                    records += _complete_earlier_turns(inside, frame.f_lineno)
+                elif not block.loop or block is loops[0][1]:
+                    records += self._complete_turn(frame, block, block.indexed if len(loops) == 1 else frozenset(), unchanged)
+                elif loops[0][0].f_code.co_flags & _GENERATOR:  # each of its turns is one of this loop too
+                    ahead = {event for events in self._lines(loops[0][0]).values() for event in events}
+                    records += _complete([event for event in self._take(frame, block) if event not in ahead])
                 else:
-                    self._start_tail(frame, block, bool(inside), unchanged)
-                    indexed = block.indexed if len(loops) == 1 else frozenset()
-                    events = [event for line in inside for event in lines.pop(line) if not (line in indexed and event.caller == id(frame))]
-                    records += [_done(event) for event in self._expiring + events if not event.done]
-                    self._expiring = []
+                    records += _complete_earlier_turns(self._lines(frame), block, frame.f_lineno)
+                if block.certain or not block.loop:
+                    self._unsettled.difference_update(self.last_turn.written_in(frame, block))
+                if block.certain and block.collects and self._called and block.collects not in self._collected:
+                    self._collected.add(block.collects)
+                    records.append({"kind": "done", "call": f"variable {block.collects}"})
+            if self._called and (ending := next((each for each in loops if each[1].tests_last), None)):
+                self.last_turn.completed(*ending)
+                records.insert(0, {"kind": "turn"})
             return records + self.finish([])
 
     def finish(self, events: list[Event]) -> list[dict[str, Any]]:
         """Returns the records to commit with a write that completes these events."""
-        records = [_done(event) for event in events if not event.done]
+        records = _complete(events)
         if self._called:
             self._called = False
             records.append({"kind": "checkpoint", "request": self._channel.next_request})
@@ -147,19 +164,31 @@ class Turns:
         frames, inherited = stack(), False
         for frame, callee in reversed(list(zip(frames, [None, *frames]))):
             reads = self._reads.get((frame.f_code, name), set())
-            if reads or inherited:
+            if reads or inherited or callee is None:
                 # What the callee reads by itself does not come through its arguments.
                 own = frozenset(line for line, through in reads if callee is None or through is not callee.f_code)
-                blocks, inherited = _loops.blocks(frame.f_code, frame.f_lineno, frozenset(line for line, _ in reads), own, inherited)
+                calls = frozenset(self._call_lines.get(frame.f_code, ()))
+                blocks, inherited = _loops.blocks(frame.f_code, frame.f_lineno, frozenset(line for line, _ in reads), own, calls, inherited)
                 found += [(frame, block) for block in blocks]
         return found[::-1]
 
-    def _start_tail(self, frame: FrameType, block: Block, follows_events: bool, unchanged: Callable[[], bool]) -> None:
+    def _lines(self, frame: FrameType) -> dict[int, list[Event]]:
+        return self._events.get((id(frame), frame.f_code), {})
+
+    def _take(self, frame: FrameType, block: Block, indexed: frozenset[int] = frozenset()) -> list[Event]:
+        """Removes the events of a block, and returns them without the calls at indexed lines."""
+        lines = self._lines(frame)
+        inside = [line for line in lines if block.first <= line <= block.last]
+        return [event for line in inside for event in lines.pop(line) if not event.done and not (line in indexed and event.caller == id(frame))]
+
+    def _complete_turn(self, frame: FrameType, block: Block, indexed: frozenset[int], unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
         # A loop that first stores where it is, unchanged at first, resumes with the same turn.
         if (site := (frame.f_code, frame.f_lineno)) not in self._restarts:
-            self._restarts[site] = not follows_events and unchanged()
+            self._restarts[site] = not any(block.first <= line <= block.last for line in self._lines(frame)) and unchanged()
         if not self._restarts[site]:
             self._tails[frame] = block
+        events, self._expiring = self._expiring + self._take(frame, block, indexed), []
+        return _complete(events)
 
     def _note(self, event: Event, frames: list[FrameType]) -> bool | None:
         """Returns whether the event's turn is certainly complete, or None if no write precedes it."""
@@ -186,22 +215,27 @@ class Turns:
             return [(frame, self._tails[frame]) for frame in frames if frame in self._tails]
 
 
-def _complete_earlier_turns(lines: dict[int, list[Event]], current: int) -> list[dict[str, Any]]:
+def _complete_earlier_turns(lines: dict[int, list[Event]], block: Block, current: int) -> list[dict[str, Any]]:
     """Completes the events of an outer loop, except those that a resumed inner loop comes past."""
-    for events in lines.values():
-        events[:] = [event for event in events if not event.done]
-    wrapped = any(not event.seen for events in lines.values() for event in events)
-    records = []
-    for line, events in lines.items():
-        for event in events:
-            if line > current or event.seen and wrapped:
-                records.append(_done(event))
-            event.seen = True
+    inside = [line for line in lines if block.first <= line <= block.last]
+    for line in inside:
+        lines[line] = [event for event in lines[line] if not event.done]
+    events = [(line, event) for line in inside for event in lines[line]]
+    wrapped = any(not event.seen for _, event in events)
+    records = _complete([event for line, event in events if line > current or event.seen and wrapped])
+    for _, event in events:
+        event.seen = True
     return records
 
 
-def _done(event: Event) -> dict[str, Any]:
-    event.done = True
-    if event.kind == "map":
-        return {"kind": "done", "call": f"map {event.number}"}
-    return {"kind": "done" if event.kind == "call" else "skip", "value": event.number}
+def _complete(events: list[Event]) -> list[dict[str, Any]]:
+    records: list[dict[str, Any]] = []
+    for event in events:
+        if event.done:
+            continue
+        event.done = True
+        if event.kind == "map":
+            records.append({"kind": "done", "call": f"map {event.number}"})
+        else:
+            records.append({"kind": "done" if event.kind == "call" else "skip", "value": event.number})
+    return records

@@ -29,6 +29,7 @@ CASES = {
     "for x in self.items:\n  call(x)\n  self.done.set(self.done.get() + 1)": "replayed",
     "best = done.get()\nfor i in range(4):\n  score = call(i)\n  if score > best:\n    done.set(score)": "replayed",
     "while queue:\n  call(queue.pop())\n  done.set(done.get() + 1)": "replayed",
+    "while True:\n  call()\n  print(done.get())\n  done.set(1)": "replayed",
     "n = done.get()\ncall()\ndone.set(n + 1)": "replayed",
 }
 
@@ -43,11 +44,11 @@ class LoopsTest(unittest.TestCase):
                 names = {}
                 exec(compile(source, path, "exec"), names)
                 reads, (write,), (call,) = ([n for n, line in enumerate(source.splitlines(), 1) if part in line] for part in (".get()", ".set(", "call("))
-                blocks, _ = _loops.blocks(names[f"f{number}"].__code__, write, frozenset(reads), frozenset(reads), False)
+                blocks, _ = _loops.blocks(names[f"f{number}"].__code__, write, frozenset(reads), frozenset(reads), frozenset([call]), False)
                 got = next(("done" if block.certain else "maybe" for block in sorted(blocks, key=lambda block: not block.certain) if block.first <= call <= block.last), "replayed")
                 with self.subTest(body):
                     self.assertEqual(got, want)
 
     def test_without_source_nothing_is_certain(self):
-        blocks, _ = _loops.blocks(compile("pass", "<string>", "exec"), 1, frozenset([1]), frozenset([1]), False)
+        blocks, _ = _loops.blocks(compile("pass", "<string>", "exec"), 1, frozenset([1]), frozenset([1]), frozenset(), False)
         self.assertEqual([block.certain for block in blocks], [False])

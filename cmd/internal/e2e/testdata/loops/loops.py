@@ -176,3 +176,65 @@ def time_in_a_skipped_block(do, crash):
         crash()
     began = time.time()
     do(coflux.now().timestamp() >= began - 0.001)
+
+
+total = Checkpoint("total", default=0)
+
+
+@case("pay pay pay total=6 end")
+def tests_at_its_end(do, crash):
+    while True:
+        do("pay")
+        for _ in range(2):
+            total.update(lambda n: n + 1)
+        position.set(position.get() + 1)
+        if position.get() >= 3:
+            break
+    do(f"total={total.get()}")
+    crash()
+    with suspense():
+        sleep(0.1)
+    do("end")
+
+
+@case("0 x 1 x end")
+def flag_from_the_last_page(do, crash):
+    more = True
+    while more:
+        page = position.get()
+        do(page)
+        do("x")
+        more = page < 1
+        position.set(page + 1 if more else 0)
+    do("end")
+    crash()
+
+
+def fetched(do, crash):
+    do("login")
+    while (page := position.get()) < 3:
+        do("fetch")
+        if page == 1:
+            crash()
+        yield page
+        position.set(page + 1)
+
+
+@case("login fetch pay fetch pay fetch pay")
+def generator_on_one_line(do, crash):
+    for _ in fetched(do, crash): do("pay")  # noqa: E701  # fmt: skip
+
+
+@case("x x [0, 1] 2")
+def sleep_keeps_variables_and_counters(do, crash):
+    got = []
+    for i in range(position.get(), 2):
+        do("x")
+        got.append(i)
+        position.set(i + 1)
+    for _ in range(2):
+        total.update(lambda n: n + 1)
+    with suspense():
+        sleep(0.1)
+    do(got)
+    do(total.get())
