@@ -97,3 +97,43 @@ func TestDivergenceAndSleep(t *testing.T) {
 	run, _ = inspect("sleeper", "1:2 divergent/sleeper") // the next attempt waits without a process
 	n.said(`(?s)now\(\) returned .*slept from .* for 3d`, "runs", "observations", run)
 }
+
+const saga = `
+from coflux import task, workflow
+
+
+@task
+def charge():
+    raise ValueError("declined")
+
+
+@task
+def release():
+    pass
+
+
+@workflow(durable=True)
+def order():
+    try:
+        charge()
+    except ValueError:
+        release()
+        raise
+`
+
+// TestTheWebUIAsksBeforeItForgetsAFailure retries a workflow that has compensated for a failure.
+func TestTheWebUIAsksBeforeItForgetsAFailure(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	chromium(t)
+	m := newMesh(t)
+	m.write("saga.py", saga)
+	n := m.add("--repo", "saga")
+	m.ready()
+	run := submitted(n, "saga/order")
+	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
+	page.shows("Retry from failure")
+	page.eval(`window.confirm = (text) => { window.asked = text; return true; }; document.querySelector(".actions .primary").click()`)
+	page.shows("This attempt does not replay that failure")
+	page.is("true", `/charge .* went on to call release/.test(window.asked)`)
+}

@@ -140,10 +140,10 @@ class Turns:
                     records += _complete_earlier_turns(self._lines(frame), block, frame.f_lineno)
                 if block.certain or not block.loop:
                     self._unsettled.difference_update(self.last_turn.written_in(frame, block))
-                if block.certain and block.collects and self._called and block.collects not in self._collected:
+                if block.certain and block.collects and self._call_lines and block.collects not in self._collected:
                     self._collected.add(block.collects)
                     records.append({"kind": "done", "call": f"variable {block.collects}"})
-            if self._called and (ending := next((each for each in loops if each[1].tests_last), None)):
+            if self._call_lines and (ending := next((each for each in loops if each[1].tests_last), None)):
                 self.last_turn.completed(*ending)
                 records.insert(0, {"kind": "turn"})
             return records + self.finish([])
