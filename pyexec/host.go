@@ -68,8 +68,8 @@ type SubmitRequest struct {
 type Turn struct {
 	// Site is where it is written.
 	Site string `json:"site"`
-	// Done reports that a checkpoint has already completed its turn.
-	Done bool `json:"done"`
+	// Done names the checkpoint that has already completed its turn, if one has.
+	Done string `json:"done"`
 }
 
 // SubmitReply names the execution that was created or found.

@@ -42,6 +42,10 @@ type History struct {
 	Calls       int  `json:"calls,omitempty"`
 	Strict      bool `json:"strict,omitempty"`
 	Suspensions int  `json:"suspensions,omitempty"`
+	// Steered are the checkpoints that have completed turns of loops.
+	Steered []string `json:"steered,omitempty"`
+	// Recurrent reports that the step runs again if it returns None.
+	Recurrent bool `json:"recurrent,omitempty"`
 	// Unavailable says why nothing can be recorded, "" if it can.
 	Unavailable string `json:"unavailable,omitempty"`
 }

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -99,6 +100,7 @@ type replay struct {
 	// turn has the done and skip records since the latest ObservedTurn, and undone those of an ObservedUndo.
 	turn, undone []placedObservation
 	skipped      map[int64]bool
+	skippedBy    map[int64]string // the checkpoints
 	lastID       int64
 	calls        []placedCall // that the next attempt is expected to repeat
 	effects      []position   // of all calls and prompts, in order
@@ -111,7 +113,7 @@ type replay struct {
 
 // replayFor returns the state at the start of an attempt.
 func replayFor(v *state.View, e *state.Execution) *replay {
-	r := &replay{v: v, strict: v.Run(e.Run).Strict, workflow: e.Step == 1, skipped: map[int64]bool{}, asOf: math.MaxInt64}
+	r := &replay{v: v, strict: v.Run(e.Run).Strict, workflow: e.Step == 1, skipped: map[int64]bool{}, skippedBy: map[int64]string{}, asOf: math.MaxInt64}
 	attempts := []*state.Execution{e}
 	for before := range v.AttemptsBefore(e.ID()) {
 		if before.Lap != e.Lap {
@@ -161,11 +163,15 @@ func (r *replay) observe(o placedObservation) {
 	r.lastID = max(r.lastID, o.ID)
 	switch o.Kind {
 	case state.ObservedSkip:
-		r.skipped[o.Value] = true
+		r.skipped[o.Value], r.skippedBy[o.Value] = true, o.Checkpoint
 		r.turn = append(r.turn, o)
-	case state.ObservedDone:
+	case state.ObservedDone, state.ObservedSite:
 		r.done = append(r.done, o.Observation)
 		r.turn = append(r.turn, o)
+	case state.ObservedRewind:
+		r.done = slices.DeleteFunc(r.done, func(each state.Observation) bool { return each.Checkpoint == o.Checkpoint })
+		maps.DeleteFunc(r.skipped, func(id int64, _ bool) bool { return r.skippedBy[id] == o.Checkpoint })
+		r.turn, r.undone = nil, nil
 	case state.ObservedTurn:
 		r.turn = nil
 	case state.ObservedUndo:

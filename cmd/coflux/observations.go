@@ -47,14 +47,14 @@ func (*runsObservationsOptions) run(ctx context.Context, a *app, args []string) 
 	}
 	done := 0
 	for _, o := range doc.Value.Observations {
-		if o.Kind == "done" {
+		if o.Kind == "done" || o.Kind == "site" {
 			done++
 		} else {
 			fmt.Fprintln(a.stdout, printable(observationText(o)))
 		}
 	}
 	if done > 0 {
-		fmt.Fprintf(a.stdout, "checkpoints have completed turns with %s\n", count(done, "record"))
+		fmt.Fprintf(a.stdout, "%s of calls that came before a checkpoint\n", count(done, "record"))
 	}
 	return nil
 }

@@ -26,6 +26,8 @@ type Observation struct {
 	Value int64  `codec:"v,omitempty" json:"value,omitempty"`
 	// Call identifies a call by its content and by how many equal calls came before it.
 	Call string `codec:"c,omitempty" json:"call,omitempty"`
+	// Checkpoint names the checkpoint whose write has made the record.
+	Checkpoint string `codec:"p,omitempty" json:"checkpoint,omitempty"`
 	// Request is the number of the attempt's next request. It orders observations and calls.
 	Request int64 `codec:"q,omitempty" json:"request,omitempty"`
 }
@@ -61,6 +63,10 @@ const (
 	// ObservedDone: Call belongs to a turn of a loop that a checkpoint has completed, so an equal
 	// call of a later attempt is a new one. With a Key, that only holds outside the call site Key.
 	ObservedDone ObservationKind = "done"
+	// ObservedSite: Call came before a checkpoint, so only the call site Key finds it again.
+	ObservedSite ObservationKind = "site"
+	// ObservedRewind: Checkpoint was put back to its start, and what it has completed is replayed.
+	ObservedRewind ObservationKind = "rewind"
 	// ObservedSkip: the observation with the ID Value will not be made again.
 	ObservedSkip ObservationKind = "skip"
 	// ObservedTurn precedes the done and skip records of a turn that may be the last of its loop.

@@ -22,8 +22,8 @@ const (
 // history is what an execution of a durable run replays and records. It is guarded by a.mu, except
 // that effects may read what only it writes: done, answers, callOf, current, former and strict.
 type history struct {
-	// done maps the calls of completed turns to the call site that may repeat them, "" for none.
-	done map[string]string
+	// done has the records of calls that came before a checkpoint, by call.
+	done map[string]state.Observation
 	// answers maps calls to the executions that have to answer them.
 	answers map[string]string
 	// callOf maps the request numbers of this attempt to calls, and callsOf maps execution ids.
@@ -42,7 +42,7 @@ func newHistory(h *scheduler.History, checkpoints []scheduler.CheckpointWrite) *
 	if h == nil || h.Unavailable != "" {
 		return nil
 	}
-	own := &history{done: map[string]string{}, answers: map[string]string{}, callOf: map[int64]string{}, callsOf: map[string][]string{},
+	own := &history{done: map[string]state.Observation{}, answers: map[string]string{}, callOf: map[int64]string{}, callsOf: map[string][]string{},
 		size: len(h.Observations), strict: h.Strict, divergence: newDivergence(h.Calls)}
 	own.current, own.former = map[string]*state.Value{}, map[string]*state.Value{}
 	for _, c := range checkpoints {
@@ -50,8 +50,10 @@ func newHistory(h *scheduler.History, checkpoints []scheduler.CheckpointWrite) *
 	}
 	for _, o := range h.Observations {
 		switch {
-		case o.Kind == state.ObservedDone:
-			own.done[o.Call] = o.Key
+		case o.Kind == state.ObservedDone || o.Kind == state.ObservedSite:
+			if known, ok := own.done[o.Call]; !ok || known.Key != "" { // a completed turn stays completed
+				own.done[o.Call] = o
+			}
 		case o.Call != "":
 			own.answers[o.Call] = o.Key
 		}
@@ -85,9 +87,15 @@ func (e *execution) historyForPython() *pyexec.History {
 	case h == nil:
 		return &pyexec.History{Unavailable: "recording what a durable run observes needs version 0.2.0 or newer on every node, and the leader runs an older one"}
 	}
-	given := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls)}
+	given := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls),
+		Recurrent: e.assign.Recurrent}
+	for _, o := range h.Observations {
+		if o.Kind == state.ObservedDone && o.Key == "" && o.Checkpoint != "" && !slices.Contains(given.Steered, o.Checkpoint) {
+			given.Steered = append(given.Steered, o.Checkpoint)
+		}
+	}
 	list := slices.DeleteFunc(slices.Clone(h.Observations), func(o state.Observation) bool {
-		return o.Kind == state.ObservedCall || o.Kind == state.ObservedDone && strings.Contains(o.Call, "#") // named by identify
+		return o.Kind == state.ObservedCall || o.Kind == state.ObservedSite || o.Kind == state.ObservedDone && strings.Contains(o.Call, "#") // named by identify
 	})
 	if len(list) > 0 {
 		given.Observations, _ = json.Marshal(list) // strings and numbers only
@@ -105,20 +113,22 @@ func (e *execution) identify(request int64, what, key string, ordinal *int, turn
 	h := e.history
 	for ; ; *ordinal++ {
 		call = key + "#" + strconv.Itoa(*ordinal)
-		site, done := h.done[call]
+		known, done := h.done[call]
 		if !done {
 			break
 		}
-		if site != "" && site == turn.Site {
-			e.warnAmbiguous(what)
+		if known.Key != "" && known.Key == turn.Site {
+			if known.Kind == state.ObservedDone {
+				e.warnAmbiguous(what)
+			}
 			break
 		}
 	}
 	h.callOf[request] = call
-	if turn.Done {
+	if turn.Done != "" {
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
-		e.unsaved.observed = append(e.unsaved.observed, state.Observation{Kind: state.ObservedDone, Call: call})
+		e.unsaved.observed = append(e.unsaved.observed, state.Observation{Kind: state.ObservedDone, Call: call, Checkpoint: turn.Done})
 		e.saveLocked()
 	}
 	return call
@@ -154,9 +164,9 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 	}
 	for _, o := range given {
 		calls := []string{o.Call}
-		if o.Kind == state.ObservedDone && o.Call == "" {
-			if calls[0], o.Value = h.callOf[o.Value], 0; calls[0] == "" {
-				continue // a prompt that shares its answer, or a call that was refused
+		if o.Kind == state.ObservedDone && o.Call == "" || o.Kind == state.ObservedSite {
+			if calls[0], o.Value = h.callOf[o.Value], 0; calls[0] == "" || o.Kind == state.ObservedSite && h.done[calls[0]].Kind == o.Kind {
+				continue // a prompt that shares its answer, a call that was refused, or nothing new
 			}
 		} else if about := h.callsOf[o.Key]; len(about) > 0 && (o.Kind == state.ObservedFailure || o.Kind == state.ObservedLoser) {
 			calls = about

@@ -62,7 +62,7 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 	a := &wire.Assign{Execution: e.ID().String(), Workspace: e.Workspace, Code: e.Code, OtherFiles: e.OtherFiles, Module: e.Module, Target: e.Target, Root: e.Tier == state.TierRoot}
 	if s := view.Step(e.ID().StepID()); s != nil {
 		a.Arguments, a.TimeoutMS, a.StepDurable, a.Items, a.Streams = s.Arguments, s.Timeout, s.Durable, s.Items, s.Streams
-		a.Edited = s.Edited
+		a.Edited, a.Recurrent = s.Edited, s.Recurrent
 	}
 	a.Checkpoints, a.History = scheduler.Checkpoints(view, e), scheduler.HistoryOf(view, e)
 	if h := view.Hold(e); h != nil {

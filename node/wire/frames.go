@@ -153,9 +153,10 @@ type Assign struct {
 	Checkpoints []scheduler.CheckpointWrite `codec:"cp,omitempty"`
 	// History is what a step of a durable run replays. An older leader sends none.
 	History *scheduler.History `codec:"hi,omitempty"`
-	// Items and Streams are fields of the step.
-	Items   int    `codec:"it,omitempty"`
-	Streams string `codec:"sm,omitempty"`
+	// Items, Streams and Recurrent are fields of the step.
+	Recurrent bool   `codec:"rc,omitempty"`
+	Items     int    `codec:"it,omitempty"`
+	Streams   string `codec:"sm,omitempty"`
 	// Memo: equal calls of the run share one result.
 	Memo bool `codec:"mo,omitempty"`
 }

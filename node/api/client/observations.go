@@ -13,7 +13,7 @@ type StepObservations struct {
 
 // Observation is one record of StepObservations.
 type Observation struct {
-	// Kind is winner, loser, empty, failure, uncaught, result, timer, now, sleep, call or done.
+	// Kind is winner, loser, empty, failure, uncaught, result, timer, now, sleep, call, done or site.
 	Kind string `json:"kind"`
 	// Subject is the handle or timer that was observed, or the length of a sleep in milliseconds.
 	Subject string `json:"subject,omitempty"`

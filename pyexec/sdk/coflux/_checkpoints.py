@@ -67,7 +67,7 @@ class Checkpoint(Generic[T]):
         values = _values()
         if _context.active():
             sent = _context.current().serialize(value, f"the checkpoint {self._name!r} was given")
-            _change(values, self._name, sent, lambda: _is_same(_read(values, self._name, self._default), value))
+            _change(values, self._name, sent, value, self._default)
         values[self._name] = _Known(value)
 
     def update(self, change: Callable[[T], T]) -> T:
@@ -84,7 +84,7 @@ class Checkpoint(Generic[T]):
         values = _values()
         if self._name in values:
             if _context.active():
-                _change(values, self._name, None, lambda: False)
+                _change(values, self._name, None, self._default, self._default)
             del values[self._name]
 
     def is_set(self) -> bool:
@@ -115,8 +115,6 @@ def flush() -> None:
         for cursor in _working.get(get_ident(), ()):
             if cursor.belongs():
                 cursor.send({})
-        if (history := _context.current().history) is not None:
-            history.send_resets()
         _context.current().ask("flush", {})
 
 
@@ -197,22 +195,21 @@ class Cursor:
 _working: dict[int, list[Cursor]] = {}  # by thread, the innermost loop last
 
 
-def _change(values: dict[str, Any], name: str, sent: dict[str, object] | None, unchanged: Callable[[], bool]) -> None:
-    """Sends a change, or has the loop send it in which it is made."""
+def _change(values: dict[str, Any], name: str, sent: dict[str, object] | None, value: object, default: object) -> None:
+    """Sends a change, or has the loop send it in which it is made. sent is None for a reset."""
     working, history = _working.get(get_ident()), _context.current().history
     if working and working[-1].belongs():
-        if history is not None:
-            history.resets.discard(name)
         working[-1].hold(values, name, sent)
-    elif history is not None:
-        history.wrote_checkpoint = True
-        # A resumed function would repeat the turns of a finished loop if it found the reset.
-        if sent is None and history.has_called() and not _context.current().writing:
-            history.resets.add(name)
-        else:
-            history.write(name, {"reset": [name]} if sent is None else {"set": {name: sent}}, unchanged)
-    else:
+    elif history is None:
         _send({name: sent})
+    elif not history.rewinds(name, lambda: _is_same(value, default)):
+        history.write(name, {"reset": [name]} if sent is None else {"set": {name: sent}}, lambda: _is_same(_read(values, name, default), value))
+
+
+def resend(names: set[str]) -> None:
+    """Stores checkpoints that were kept in memory only."""
+    context = _context.current()
+    _send({name: context.serialize(_read(context.checkpoints, name, None)) for name in names if name in context.checkpoints})
 
 
 def _is_same(old: object, new: object) -> bool:

@@ -266,7 +266,7 @@ class Context:
 
     def end(self, method: str, params: dict[str, object], linger: float) -> None:
         """Sends the final message."""
-        if self.history is not None:
+        if self.history is not None and not self.over:
             self.history.end(method == "execution_error")
         self.over, self.linger = True, linger
         if self.failed_items:

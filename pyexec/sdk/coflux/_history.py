@@ -68,8 +68,10 @@ class History:
         self.strict: bool = given.get("strict", False)
         self._suspensions: int = given.get("suspensions", 0)
         self.maps: list[str] = []  # the targets of parallel maps that have not run to their end
-        self.wrote_checkpoint = False
-        self.resets: set[str] = set()  # of checkpoints, not sent yet
+        self._wrote_checkpoint = False
+        self._steered: set[str] = set(given.get("steered", ()))  # checkpoints that earlier attempts completed turns with
+        self._recurrent: bool = given.get("recurrent", False)
+        self._rewound: set[str] = set()
         for observation in given.get("observations", ()):
             kind = observation["kind"]
             if kind in ("result", "timer"):
@@ -127,10 +129,11 @@ class History:
                     self._witnesses.setdefault(frame, []).append(name)
 
     def end(self, raised: bool) -> None:
-        """Sends what is held back until the function ends, and the failures that it has not handled."""
+        """Prepares for a rerun, a retry or the next recurrence."""
         with self._lock:
-            self._take_back_last_turn() if raised else self._redo_last_turn()
-            self.send_resets()
+            self._take_back_last_turn()
+            if self._recurrent and not raised:
+                self._start_over()
             if raised and self._called_since_failure:
                 self._unsent += [{"kind": "uncaught", "key": name, "request": self._context.channel.next_request} for name in self._unhandled]
                 self.flush()
@@ -185,7 +188,7 @@ class History:
         while ("done", f"map {number}") in self._recorded:
             number += 1
         if (turns := self.turns) is not None and turns.mapped(number):
-            self._unsent.append({"kind": "done", "call": f"map {number}"})
+            self._unsent.append({"kind": "done", "call": f"map {number}", "checkpoint": turns.steering})
         return number
 
     def lost_variables(self) -> list[str]:
@@ -208,15 +211,15 @@ class History:
             self.made(observation)
             return observation
 
-    def skip(self, number: int) -> None:
+    def skip(self, number: int, checkpoint: str = "") -> None:
         """Removes an observation from what later attempts replay."""
         with self._lock:
-            self._unsent.append({"kind": "skip", "value": number})
+            self._unsent.append({"kind": "skip", "value": number, "checkpoint": checkpoint})
 
     def made(self, observation: Observation) -> None:
         """Notes that the code has come to an observation, new or replayed."""
         if (turns := self.turns) is not None and turns.observed(observation["id"]):
-            self.skip(observation["id"])
+            self.skip(observation["id"], turns.steering)
 
     def _append(self, kind: str, key: str, value: int) -> Observation:
         observation = {"id": self._next_id, "kind": kind, "key": key, "value": value, "request": self._context.channel.next_request}
@@ -264,9 +267,6 @@ class History:
         """Reports whether a call may be held, with no other thread to make the recorded ones."""
         return self.strict and self._expects_calls and _count() <= self._threads
 
-    def has_called(self) -> bool:
-        return self._requests > 0 or not self._context.execution_id.endswith(":1")
-
     def is_worth_replaying(self) -> bool:
         """Reports whether another attempt is cheap: each one stores a row for every call again."""
         return self._requests * int(self._context.execution_id.rpartition(":")[2]) <= 100_000
@@ -284,7 +284,7 @@ class History:
         """Sends a change of a checkpoint, with the records of what it completes."""
         with self._lock:
             turns = self.get_turns()
-            self.resets.discard(name)
+            self._wrote_checkpoint = True
             self._take_back_last_turn()
             if name in turns.last_turn.taken_back:
                 self._redo_last_turn()
@@ -301,18 +301,32 @@ class History:
             self._turns.last_turn.taken_back = []
             self.flush({"take_back": names}, [{"kind": "redo"}])
 
-    def send_resets(self) -> None:
+    def rewinds(self, name: str, is_initial: Callable[[], bool]) -> bool:
+        """Reports whether a checkpoint is kept in memory only, because a write has put it back to its start.
+
+        A resumed function would then run its finished loop again. So the checkpoint is dropped with
+        all that it has completed, and a replay goes through every turn and finds its calls.
+        """
         with self._lock:
-            if self.resets:
-                self.flush({"reset": sorted(self.resets)})
-                self.resets.clear()
+            turns = self.get_turns()
+            if name not in self._rewound and (name in self._steered or turns.has_completed(name)) and is_initial() and not turns.is_in_loop(name):
+                names = turns.rewind(name)
+                self._rewound |= names
+                self.flush({"reset": sorted(names)}, [{"kind": "rewind", "checkpoint": name}])
+            return name in self._rewound
+
+    def _start_over(self) -> None:
+        """Stores the checkpoints as the function has set them, for an attempt that is no replay."""
+        from coflux import _checkpoints
+
+        self._redo_last_turn()
+        _checkpoints.resend(self._rewound)
 
     def suspending(self, caller: FrameType) -> None:
         """Warns about a suspend() that has ended several attempts in a row that got no further."""
         self._take_back_last_turn()
-        self._redo_last_turn()  # the function starts over, with the checkpoints as it has set them
-        self.send_resets()
-        if self._suspensions == 3 and not self.wrote_checkpoint:
+        self._start_over()
+        if self._suspensions == 3 and (self._rewound or not self._wrote_checkpoint):
             place = f"{os.path.basename(caller.f_code.co_filename)}, line {caller.f_lineno}"
             self.flush({"warnings": [_USE_SLEEP.format(place)]})
 

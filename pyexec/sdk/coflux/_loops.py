@@ -11,6 +11,7 @@ import ast
 import functools
 import linecache
 import sys
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from types import CodeType
 from typing import NamedTuple
@@ -34,6 +35,7 @@ class Block(NamedTuple):
     indexed: frozenset[int] = frozenset()  # lines whose calls get the number of the turn
     tests_last: bool = False  # the loop may end after a write, so a resumed one would take another turn
     collects: str = ""  # a variable that a resumed loop has only the later turns in
+    fragile: bool = False  # a replay may lose other state, or its lines cannot be told apart
 
 
 @functools.cache
@@ -54,7 +56,7 @@ def blocks(code: CodeType, line: int, reads: frozenset[int], own: frozenset[int]
         return [], inherited
     function, path = path[start], path[start:]
     assert isinstance(function, _FUNCTIONS)
-    later = _reads_of(function, path[-1])  # a test at the end of the loop has not run yet
+    later = _reads_of(function, line)  # a test at the end of the loop has not run yet
     reads, own = reads | later, own | later
     flow, found = _Flow(function, reads, inherited), []
     for index, node in enumerate(path):
@@ -66,19 +68,21 @@ def blocks(code: CodeType, line: int, reads: frozenset[int], own: frozenset[int]
             found.append(block._replace(
                 loop=isinstance(node, _LOOPS), tail=range(line + 1, _last(tail) + 1) if tail else range(0), final=tail.lineno if tail else 0,
                 indexed=frozenset() if nested else _indexed(node),
-                tests_last=flow.tests_last(node, line), collects=flow.collected(node, function),
+                tests_last=flow.tests_last(node, line), collects=flow.collected(node, function, calls),
+                fragile=line in flow.shared or bool(flow.carried(node, function, calls)),
             ))  # fmt: skip
     return found, _Flow(function, own, inherited).depends(path[-1])
 
 
-def _reads_of(function: ast.stmt, write: ast.stmt) -> frozenset[int]:
-    """Returns the lines that read a checkpoint through the name by which a statement sets it."""
+def _reading(node: ast.AST) -> list[ast.Attribute]:
+    return [each for each in ast.walk(node) if isinstance(each, ast.Attribute) and each.attr in ("get", "is_set", "update")]
 
-    def methods(node: ast.stmt, names: tuple[str, ...]) -> list[ast.Attribute]:
-        return [each for each in ast.walk(node) if isinstance(each, ast.Attribute) and each.attr in names]
 
-    receivers = {_path(each.value) for each in methods(write, ("set", "update"))[:1] if not hasattr(write, "body")} - {""}
-    return frozenset(each.lineno for each in methods(function, ("get", "is_set", "update")) if _path(each.value) in receivers)
+def _reads_of(function: ast.stmt, line: int) -> frozenset[int]:
+    """Returns the lines that read a checkpoint through the name by which a line sets it."""
+    writes = [each for each in ast.walk(function) if isinstance(each, ast.Attribute) and each.attr in ("set", "update") and each.lineno == line]
+    receivers = {_path(each.value) for each in writes}
+    return frozenset(each.lineno for each in _reading(function) if receivers == {_path(each.value)} - {""} and receivers)
 
 
 def _tail(path: list[ast.stmt], line: int) -> ast.stmt | None:
@@ -113,13 +117,17 @@ class _Flow:
 
     def __init__(self, function: ast.FunctionDef | ast.AsyncFunctionDef, reads: frozenset[int], inherited: bool) -> None:
         self._reads = reads
+        starts = Counter(node.lineno for node in ast.walk(function) if isinstance(node, ast.stmt))
+        self.shared = {line for line, count in starts.items() if count > 1}  # lines with several statements
+        self._spelled = {node.lineno for node in _reading(function)} & self.shared
         self._names = {node.arg for node in ast.walk(function.args) if isinstance(node, ast.arg)} if inherited else set()
         self._assignments = assignments = list(_assignments(function))
         while more := {name for name, value in assignments if name not in self._names and self.depends(value)}:
             self._names |= more
 
     def depends(self, node: ast.stmt | ast.expr) -> bool:
-        return any(node.lineno <= line <= _last(node) for line in self._reads) or not self._names.isdisjoint(_mentions(node))
+        lines = {line for line in self._reads if node.lineno <= line <= _last(node)}
+        return bool(lines - self._spelled or lines and _reading(node)) or not self._names.isdisjoint(_mentions(node))
 
     def block(self, node: ast.stmt, outer: list[ast.stmt], calls: frozenset[int], delegated: bool) -> Block | None:
         """Returns the part of a statement around the write that a resumed function skips.
@@ -127,8 +135,8 @@ class _Flow:
         delegated: a function that the statement calls both reads and sets the checkpoint.
         """
         if isinstance(node, _FOR):
-            if self.depends(node.iter):
-                return Block(node.lineno, _last(node), True)
+            if self.depends(node.iter):  # a count that islice or zip adds starts again
+                return Block(node.lineno, _last(node), not _is_limited(node.iter))
             if guards := self._guards(node, ast.Continue):
                 return Block(guards[0].lineno, _last(node), True)
             if guards := self._guards(node, (ast.Break, ast.Return)):
@@ -146,10 +154,11 @@ class _Flow:
             body = node.body + node.orelse
             repeats = _suspends(body) or any(isinstance(each, _LOOPS) for each in outer)
             return Block(node.lineno, _last(node), repeats and not self._polls(node, body))
-        elif isinstance(node, _FUNCTIONS) and _suspends(node.body) and self._reads:
+        elif isinstance(node, _FUNCTIONS) and self._reads:
             if guards := self._guards(node, ast.Return):
-                return Block(guards[0].lineno, _last(node), not self._polls(node, node.body))
-            return Block(min(self._reads), _last(node), False)
+                return Block(guards[0].lineno, _last(node), _suspends(node.body) and not self._polls(node, node.body))
+            if _suspends(node.body):
+                return Block(min(self._reads), _last(node), False)
         return None
 
     def _feeds(self, loop: ast.While, calls: frozenset[int]) -> bool:
@@ -168,17 +177,26 @@ class _Flow:
         changed = {name for name, value in self._assignments if loop.lineno < value.lineno <= _last(loop)}
         return isinstance(loop, ast.While) and any(not self.depends(initial[name]) for name in _mentions(loop.test) & changed & initial.keys())
 
-    def collected(self, loop: ast.stmt, function: ast.stmt) -> str:
-        """Returns a variable that starts empty, grows in a loop and is used after it, or ""."""
-        grown = {_path(each.target) for each in ast.walk(loop) if isinstance(each, ast.AugAssign)}
+    def carried(self, loop: ast.stmt, function: ast.stmt, calls: frozenset[int]) -> dict[str, ast.expr]:
+        """Returns the variables, with their first values, that a loop may change for the code after it."""
+        if not isinstance(loop, _LOOPS):
+            return {}
+        inside, after = _mentions(loop), {each.id for each in ast.walk(function) if isinstance(each, ast.Name) and each.lineno > _last(loop)}
+        return {
+            name: value for name, value in self._assignments
+            if value.lineno < loop.lineno and name in inside & after and not self.depends(value) and (value.lineno not in calls or value.lineno in self.shared)
+        }  # fmt: skip
+
+    def collected(self, loop: ast.stmt, function: ast.stmt, calls: frozenset[int]) -> str:
+        """Returns one of those that evidently grows in the loop, or ""."""
+        carried = self.carried(loop, function, calls)
+        grown = {_path(each.target).partition(".")[0] for each in ast.walk(loop) if isinstance(each, ast.AugAssign)}
         for each in ast.walk(loop):
             if isinstance(each, ast.Call) and isinstance(each.func, ast.Attribute) and each.func.attr in ("append", "extend", "add", "insert"):
                 grown.add(_path(each.func.value))
             elif isinstance(each, ast.Subscript) and isinstance(each.ctx, ast.Store):
                 grown.add(_path(each))
-        fresh = {name for name, value in self._assignments if value.lineno < loop.lineno and not _mentions(value) - {"list", "dict", "set"}}
-        used = {each.id for each in ast.walk(function) if isinstance(each, ast.Name) and each.lineno > _last(loop)}
-        return min(grown & fresh & used, default="") if isinstance(loop, _LOOPS) else ""
+        return min(grown & carried.keys(), default="")
 
     def _polls(self, node: ast.stmt, body: list[ast.stmt]) -> bool:
         """Reports whether a block may suspend in order to poll the same calls again.
@@ -236,6 +254,11 @@ def _path(node: ast.AST) -> str:
     if isinstance(node, (ast.Subscript, ast.Starred)):
         return _path(node.value)
     return f"{base}.{node.attr}" if isinstance(node, ast.Attribute) and (base := _path(node.value)) else ""
+
+
+def _is_limited(items: ast.expr) -> bool:
+    names = {name.rpartition(".")[2] for name in _mentions(items)}
+    return "islice" in names or {"zip", "range"} <= names
 
 
 def _suspends(body: Sequence[ast.AST]) -> bool:

@@ -29,16 +29,20 @@ _GENERATOR = 0x220  # inspect.CO_GENERATOR and CO_ASYNC_GENERATOR
 # own stack does not show the loop that it belongs to.
 _readers: contextvars.ContextVar[dict[str, Snapshot]] = contextvars.ContextVar("coflux_readers")
 
+# The loops over streams that the code is in. Other asyncio tasks do not belong to their turns.
+_collecting: contextvars.ContextVar[set[object]] = contextvars.ContextVar("coflux_collecting")
+
 
 class Event:
     """A call by the number of its request, a map by its own number, or an observation by its id."""
 
-    __slots__ = ("kind", "number", "site", "caller", "done", "seen")
+    __slots__ = ("kind", "number", "site", "caller", "done", "bound", "seen")
 
     def __init__(self, kind: str, number: int, site: str = "", caller: int = 0) -> None:
         self.kind, self.number, self.site = kind, number, site
         self.caller = caller  # the id of the frame that made the call itself
         self.done = False
+        self.bound = False  # to its call site
         self.seen = False  # by a write in a loop further in
 
 
@@ -56,12 +60,17 @@ class Turns:
         self._latest_readers: dict[str, Snapshot] = {}  # for threads, which inherit nothing
         self._restarts: dict[tuple[CodeType, int], bool] = {}  # by write: it marks the start of a turn
         self._tails: dict[FrameType, Block] = {}  # the blocks whose checkpoint is set for this turn
+        self.steering = ""  # the checkpoint that has completed a turn last
+        self._companions: dict[str, set[str]] = {}  # by such a checkpoint: those set in its turns
+        self._since_read: list[Event] = []  # calls that a condition on a checkpoint may skip
+        self._fragile = False
         self._expiring: list[Event] = []
         self._called = False  # since the last write
         self._unsettled: set[str] = set()  # checkpoints that a replay would read changed, and change again
         self._collected: set[str] = set()  # variables that a replay would lose
         self.last_turn = LastTurn()
         self._collectors: dict[object, list[Event]] = {}  # by loop over a stream, which knows its turns
+        self._local_collectors: set[object] = set()  # those that _collecting tracks
 
     def call(self, params: dict[str, object]) -> list[dict[str, Any]]:
         """Notes the call or prompt that is sent next, and returns the records to send ahead of it."""
@@ -69,11 +78,15 @@ class Turns:
         params["site"] = site = " ".join(f"{frame.f_code.co_name}:{frame.f_lineno}" for frame in frames[:3]) or "?"
         for frame in self._with_readers(frames):
             self._call_lines.setdefault(frame.f_code, set()).add(frame.f_lineno)
-        tail = self._note(Event("call", number, site, id(frames[0]) if frames else 0), frames)
+        event = Event("call", number, site, id(frames[0]) if frames else 0)
+        tail = self._note(event, frames)
         if tail is None:
             self._called = True
+            if self._latest_readers and get_ident() == self._thread:
+                self._since_read.append(event)
             return []
-        params["done"] = tail
+        if tail:
+            params["done"] = self.steering
         return [{"kind": "checkpoint", "request": number + 1}]  # a resumed function may skip it
 
     def observed(self, number: int) -> bool:
@@ -92,20 +105,24 @@ class Turns:
         """Reports whether a replay would neither skip the rest of this turn nor have other values."""
         frames = stack()
         tails = self._current_tails(self._with_readers(frames))
-        return not self._unsettled and not self._collected and all(frame in frames[:1] and frame.f_lineno >= block.final for frame, block in tails)
+        return not self._unsettled and not self._fragile and all(frame in frames[:1] and frame.f_lineno >= block.final for frame, block in tails)
 
     def until_next_checkpoint(self, number: int) -> None:
         """Drops an observation with the next turn that is completed."""
         self._expiring.append(Event("observation", number))
 
     def collect(self, owner: object) -> list[Event]:
-        """Returns a list that gets all events until stop_collecting."""
+        """Returns a list that gets the events of a loop over a stream until stop_collecting."""
         with self._lock:
+            if get_ident() == self._thread:  # else it is a thread that reads for `async for`
+                self._local_collectors.add(owner)
+                _collecting.set({*_collecting.get(()), owner} & self._local_collectors)
             return self._collectors.setdefault(owner, [])
 
     def stop_collecting(self, owner: object) -> None:
         with self._lock:
             self._collectors.pop(owner, None)
+            self._local_collectors.discard(owner)
 
     def read(self, name: str) -> None:
         frames = stack()
@@ -127,8 +144,12 @@ class Turns:
                 self._unsettled.add(name)
             for frame, block in blocks:
                 if not block.certain:
+                    if not block.loop and loops and frame is loops[0][0]:
+                        continue  # a guard of the function says nothing about the turns of its loop
                     events = self._take(frame, block)
                     records += [{"kind": "done", "value": call.number, "key": call.site} for call in events if call.kind == "call"]
+                    for event in events:
+                        event.bound = True
                     records += _complete([event for event in events if event.kind != "call" and not block.loop])
                     self._tails.setdefault(frame, block)
                 elif not block.loop or block is loops[0][1]:
@@ -139,14 +160,35 @@ class Turns:
                 else:
                     records += _complete_earlier_turns(self._lines(frame), block, frame.f_lineno)
                 if block.certain or not block.loop:
-                    self._unsettled.difference_update(self.last_turn.written_in(frame, block))
+                    written = self.last_turn.written_in(frame, block)
+                    self._unsettled.difference_update(written)
+                    self._fragile = self._fragile or block.fragile
+                if block.certain:
+                    self.steering = name
+                    self._companions.setdefault(name, {name}).update(written)
                 if block.certain and block.collects and self._call_lines and block.collects not in self._collected:
                     self._collected.add(block.collects)
-                    records.append({"kind": "done", "call": f"variable {block.collects}"})
+                    records.append({"kind": "done", "call": f"variable {block.collects}", "key": "-"})
             if self._call_lines and (ending := next((each for each in loops if each[1].tests_last), None)):
                 self.last_turn.completed(*ending)
                 records.insert(0, {"kind": "turn"})
-            return records + self.finish([])
+            # Other calls may be skipped as well, so only their own call site finds them again.
+            records += [{"kind": "site", "value": call.number, "key": call.site} for call in self._since_read if not call.done and not call.bound]
+            self._since_read = []
+            return [{**record, "checkpoint": name} for record in records + self.finish([])]
+
+    def is_in_loop(self, name: str) -> bool:
+        """Reports whether the code is in a loop that this or another checkpoint controls."""
+        return any(block.certain and block.loop for each in {name, *self._latest_readers} for _, block in self._blocks(each))
+
+    def rewind(self, name: str) -> set[str]:
+        """Returns the checkpoints that belong to the turns of one, which no longer completes any."""
+        self.last_turn = LastTurn()
+        self._tails.clear()
+        return self._companions.pop(name, {name})
+
+    def has_completed(self, name: str) -> bool:
+        return name in self._companions and bool(self._call_lines)
 
     def finish(self, events: list[Event]) -> list[dict[str, Any]]:
         """Returns the records to commit with a write that completes these events."""
@@ -199,8 +241,9 @@ class Turns:
                 return True
             for frame in everywhere:
                 self._events.setdefault((id(frame), frame.f_code), {}).setdefault(frame.f_lineno, []).append(event)
-            for events in self._collectors.values():
-                events.append(event)
+            for owner, events in self._collectors.items():
+                if owner not in self._local_collectors or owner in _collecting.get(()) or get_ident() != self._thread:
+                    events.append(event)
             return False if tails else None
 
     def _with_readers(self, frames: list[FrameType]) -> list[FrameType]:

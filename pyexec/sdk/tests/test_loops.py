@@ -30,6 +30,9 @@ CASES = {
     "best = done.get()\nfor i in range(4):\n  score = call(i)\n  if score > best:\n    done.set(score)": "replayed",
     "while queue:\n  call(queue.pop())\n  done.set(done.get() + 1)": "replayed",
     "while True:\n  call()\n  print(done.get())\n  done.set(1)": "replayed",
+    "for i in range(3): call(); done.set(done.get() + 1)": "replayed",
+    "for i in range(done.get(), 3): call(); done.set(i + 1)": "done",
+    "for x in islice(rest(done.get()), 3):\n  call()\n  done.set(1)": "maybe",
     "n = done.get()\ncall()\ndone.set(n + 1)": "replayed",
 }
 

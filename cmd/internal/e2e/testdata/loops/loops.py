@@ -112,10 +112,29 @@ def reset_after_the_loop(do, crash):
         position.update(lambda n: n + 1)
     position.reset()
     do("end")
-    marker = Path(__file__).with_name("reset.crashed")
-    if not marker.exists():  # without the flush of crash(), which stores the reset
-        marker.touch()
-        os.kill(os.getpid(), 9)
+    crash()
+
+
+@case("a a b b")
+def one_checkpoint_for_several_loops(do, crash):
+    for customer in "ab":
+        while position.get() < 2:
+            do(customer)
+            position.set(position.get() + 1)
+            if customer == "b":
+                crash()
+        position.set(0)
+
+
+@case("mail pay mail")
+def equal_call_in_a_skipped_branch(do, crash):
+    if position.get() == 0:
+        do("mail")
+    while position.get() < 1:
+        do("pay")
+        position.set(1)
+    crash()
+    do("mail")
 
 
 def pending():
