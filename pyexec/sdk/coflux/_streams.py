@@ -406,6 +406,8 @@ async def _later(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
                 item = await taken
             if item is over:
                 return
+            if isinstance(items, StreamIterator) and items._cursor is not None and items._context.history is not None:
+                items._context.history.get_turns().enter(items._cursor)
             yield item
     finally:
         thread.shutdown(wait=False)

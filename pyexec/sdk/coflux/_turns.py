@@ -70,7 +70,6 @@ class Turns:
         self._collected: set[str] = set()  # variables that a replay would lose
         self.last_turn = LastTurn()
         self._collectors: dict[object, list[Event]] = {}  # by loop over a stream, which knows its turns
-        self._local_collectors: set[object] = set()  # those that _collecting tracks
 
     def call(self, params: dict[str, object]) -> list[dict[str, Any]]:
         """Notes the call or prompt that is sent next, and returns the records to send ahead of it."""
@@ -111,18 +110,19 @@ class Turns:
         """Drops an observation with the next turn that is completed."""
         self._expiring.append(Event("observation", number))
 
+    def enter(self, owner: object) -> None:
+        """Notes that the current thread or asyncio task runs the body of a loop over a stream."""
+        _collecting.set({owner, *(each for each in _collecting.get(()) if each in self._collectors)})
+
     def collect(self, owner: object) -> list[Event]:
         """Returns a list that gets the events of a loop over a stream until stop_collecting."""
+        self.enter(owner)
         with self._lock:
-            if get_ident() == self._thread:  # else it is a thread that reads for `async for`
-                self._local_collectors.add(owner)
-                _collecting.set({*_collecting.get(()), owner} & self._local_collectors)
             return self._collectors.setdefault(owner, [])
 
     def stop_collecting(self, owner: object) -> None:
         with self._lock:
             self._collectors.pop(owner, None)
-            self._local_collectors.discard(owner)
 
     def read(self, name: str) -> None:
         frames = stack()
@@ -242,7 +242,7 @@ class Turns:
             for frame in everywhere:
                 self._events.setdefault((id(frame), frame.f_code), {}).setdefault(frame.f_lineno, []).append(event)
             for owner, events in self._collectors.items():
-                if owner not in self._local_collectors or owner in _collecting.get(()) or get_ident() != self._thread:
+                if owner in _collecting.get(()) or get_ident() != self._thread:
                     events.append(event)
             return False if tails else None
 
