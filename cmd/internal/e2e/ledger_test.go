@@ -116,7 +116,7 @@ func TestLedger(t *testing.T) {
 			}
 			for i, f := range append(g.faults(reference.ledger, g.crashes), g.faults(reference.ledger, g.recoveries)...) {
 				if i%2 == 1 && os.Getenv("COFLUX_LEDGER_SEEDS") == "" {
-					continue // to stay within a minute
+					continue // to stay within a minute of CPU time
 				}
 				t.Run(f.String(), func(t *testing.T) {
 					r := m.startTrial(t, g, f)

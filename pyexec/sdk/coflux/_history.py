@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import sys
 import time
-from _thread import RLock, _count
+from _thread import RLock, _count, get_ident
 from collections import deque
 from contextvars import ContextVar
 
@@ -61,7 +61,7 @@ class History:
         self._witnesses: dict[FrameType, list[str]] = {}  # the frames that saw them
         self._called_since_failure = False
         self._turns: Turns | None = None
-        self._threads = _count()
+        self._thread, self._threads = get_ident(), _count()
         self._requests = 0  # calls and prompts
         self._expects_calls = bool(given.get("calls"))
         self.events: deque[Observation] = deque()  # what the event loop replays, in order
@@ -338,5 +338,5 @@ class History:
         if self._turns is None:
             from coflux._turns import Turns
 
-            self._turns = Turns(self._context.channel)
+            self._turns = Turns(self._context.channel, self._thread)
         return self._turns

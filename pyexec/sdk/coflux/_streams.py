@@ -6,6 +6,7 @@ import contextvars
 import threading
 import time
 from collections import deque
+from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from coflux import _checkpoints, _codec, _context, _errors
@@ -394,10 +395,11 @@ async def _later(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
     from coflux import _event_order
 
     over: Any = object()
+    cursor = items._cursor if isinstance(items, StreamIterator) else None
     thread = ThreadPoolExecutor(1, "stream")
     try:
         while True:
-            with _event_order.waiting() as wait:
+            with _event_order.waiting() if cursor is None else nullcontext() as wait:  # a cursor skips items on replay
                 taken = asyncio.get_running_loop().run_in_executor(thread, next, items, over)
                 if wait is not None:
                     wait.is_for(name)
@@ -406,8 +408,8 @@ async def _later(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
                 item = await taken
             if item is over:
                 return
-            if isinstance(items, StreamIterator) and items._cursor is not None and items._context.history is not None:
-                items._context.history.get_turns().enter(items._cursor)
+            if cursor is not None and (history := _context.current().history) is not None:
+                history.get_turns().enter(cursor)
             yield item
     finally:
         thread.shutdown(wait=False)

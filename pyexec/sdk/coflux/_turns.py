@@ -49,10 +49,10 @@ class Event:
 class Turns:
     """The events of one execution that no checkpoint has completed yet."""
 
-    def __init__(self, channel: Channel) -> None:
+    def __init__(self, channel: Channel, thread: int) -> None:
         self._channel = channel
         self._lock = RLock()
-        self._thread = get_ident()
+        self._thread = thread  # that runs the function
         self._events: dict[tuple[int, CodeType], dict[int, list[Event]]] = {}  # by frame and line
         # By code and checkpoint: the lines that read it, each with the function it called for that.
         self._reads: dict[tuple[CodeType, str], set[tuple[int, CodeType | None]]] = {}
