@@ -140,7 +140,8 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		return foundAnswer(item.Batch, r), nil
 	}
 	replaces := d.replaced(parent, key)
-	if r.Replay.OnlyRecorded && replaces == 0 && key != "" && !r.SameNode && item == nil {
+	repeats := key == "" && parent.ReplaysFrom != 1 // memo=False runs again after a retry or suspend()
+	if r.Replay.OnlyRecorded && replaces == 0 && !repeats && !r.SameNode && item == nil {
 		return Answer{}, refuse(CodeNewCall, "no earlier attempt has made this call")
 	}
 	if own && !stands {

@@ -53,6 +53,12 @@ def reordered():
     return "done"
 
 
+@workflow(durable=True, strict=True)
+def unmemoised():
+    transfer.with_memo(False)("4711", uuid.uuid4().hex)
+    crash_once("unmemoised")
+
+
 @workflow(durable=True)
 def nap():
     transfer("4711", "once")
@@ -85,8 +91,10 @@ func TestDivergenceAndSleep(t *testing.T) {
 	if _, text := inspect("lenient", `Result: "done"`); !strings.Contains(text, "warning: lenient is not deterministic") || !strings.Contains(text, "Argument 2 differs") {
 		t.Errorf("the run has no warning that names the argument:\n%s", text)
 	}
-	if run, _ := inspect("strict", "NondeterminismError"); len(m.document(n, run).Steps) != 2 {
-		t.Error("the strict run has started its new call")
+	for _, name := range []string{"strict", "unmemoised"} {
+		if run, _ := inspect(name, "NondeterminismError"); len(m.document(n, run).Steps) != 2 {
+			t.Errorf("%s has started its new call", name)
+		}
 	}
 	if _, text := inspect("reordered", `Result: "done"`); strings.Contains(text, "warning") {
 		t.Errorf("calls that were only reordered got a warning:\n%s", text)

@@ -56,15 +56,15 @@ class Turns:
         self._events: dict[tuple[int, CodeType], dict[int, list[Event]]] = {}  # by frame and line
         # By code and checkpoint: the lines that read it, each with the function it called for that.
         self._reads: dict[tuple[CodeType, str], set[tuple[int, CodeType | None]]] = {}
-        self._call_lines: dict[CodeType, set[int]] = {}
+        self._call_lines: dict[CodeType, set[int]] = {}  # the lines that have made calls
         self._latest_readers: dict[str, Snapshot] = {}  # for threads, which inherit nothing
         self._restarts: dict[tuple[CodeType, int], bool] = {}  # by write: it marks the start of a turn
         self._tails: dict[FrameType, Block] = {}  # the blocks whose checkpoint is set for this turn
         self.steering = ""  # the checkpoint that has completed a turn last
         self._companions: dict[str, set[str]] = {}  # by such a checkpoint: those set in its turns
         self._since_read: list[Event] = []  # calls that a condition on a checkpoint may skip
-        self._fragile = False
-        self._expiring: list[Event] = []
+        self._fragile = False  # a loop has state that a replay might lose
+        self._expiring: list[Event] = []  # sleeps that the next completed turn drops
         self._called = False  # since the last write
         self._unsettled: set[str] = set()  # checkpoints that a replay would read changed, and change again
         self._collected: set[str] = set()  # variables that a replay would lose
@@ -143,32 +143,9 @@ class Turns:
             if name in self._latest_readers and not self.is_turn_complete():
                 self._unsettled.add(name)
             for frame, block in blocks:
-                if not block.certain:
-                    if not block.loop and loops and frame is loops[0][0]:
-                        continue  # a guard of the function says nothing about the turns of its loop
-                    events = self._take(frame, block)
-                    records += [{"kind": "done", "value": call.number, "key": call.site} for call in events if call.kind == "call"]
-                    for event in events:
-                        event.bound = True
-                    records += _complete([event for event in events if event.kind != "call" and not block.loop])
-                    self._tails.setdefault(frame, block)
-                elif not block.loop or block is loops[0][1]:
-                    records += self._complete_turn(frame, block, block.indexed if len(loops) == 1 else frozenset(), unchanged)
-                elif loops[0][0].f_code.co_flags & _GENERATOR:  # each of its turns is one of this loop too
-                    ahead = {event for events in self._lines(loops[0][0]).values() for event in events}
-                    records += _complete([event for event in self._take(frame, block) if event not in ahead])
-                else:
-                    records += _complete_earlier_turns(self._lines(frame), block, frame.f_lineno)
-                if block.certain or not block.loop:
-                    written = self.last_turn.written_in(frame, block)
-                    self._unsettled.difference_update(written)
-                    self._fragile = self._fragile or block.fragile
-                if block.certain:
-                    self.steering = name
-                    self._companions.setdefault(name, {name}).update(written)
-                if block.certain and block.collects and self._call_lines and block.collects not in self._collected:
-                    self._collected.add(block.collects)
-                    records.append({"kind": "done", "call": f"variable {block.collects}", "key": "-"})
+                if not block.certain and not block.loop and loops and frame is loops[0][0]:
+                    continue  # a guard of the function says nothing about the turns of its loop
+                records += self._complete_block(frame, block, loops, unchanged) + self._note_state(name, frame, block)
             if self._call_lines and (ending := next((each for each in loops if each[1].tests_last), None)):
                 self.last_turn.completed(*ending)
                 records.insert(0, {"kind": "turn"})
@@ -222,6 +199,38 @@ class Turns:
         lines = self._lines(frame)
         inside = [line for line in lines if block.first <= line <= block.last]
         return [event for line in inside for event in lines.pop(line) if not event.done and not (line in indexed and event.caller == id(frame))]
+
+    def _complete_block(self, frame: FrameType, block: Block, loops: list[tuple[FrameType, Block]], unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
+        """Completes the events of a block. loops are the certain ones around the write, the innermost first."""
+        if not block.certain:
+            events = self._take(frame, block)
+            self._tails.setdefault(frame, block)
+            for event in events:
+                event.bound = True
+            calls = [{"kind": "done", "value": event.number, "key": event.site} for event in events if event.kind == "call"]
+            return calls + _complete([event for event in events if event.kind != "call" and not block.loop])
+        if not block.loop or block is loops[0][1]:
+            return self._complete_turn(frame, block, block.indexed if len(loops) == 1 else frozenset(), unchanged)
+        if loops[0][0].f_code.co_flags & _GENERATOR:  # each of its turns is one of this loop too
+            ahead = {event for events in self._lines(loops[0][0]).values() for event in events}
+            return _complete([event for event in self._take(frame, block) if event not in ahead])
+        return _complete_earlier_turns(self._lines(frame), block, frame.f_lineno)
+
+    def _note_state(self, name: str, frame: FrameType, block: Block) -> list[dict[str, Any]]:
+        """Notes which checkpoints and variables belong to a block that a resumed function skips."""
+        if not block.certain and block.loop:
+            return []
+        written = self.last_turn.written_in(frame, block)
+        self._unsettled.difference_update(written)
+        self._fragile = self._fragile or block.fragile
+        if not block.certain:
+            return []
+        self.steering = name
+        self._companions.setdefault(name, {name}).update(written)
+        if not block.collects or not self._call_lines or block.collects in self._collected:
+            return []
+        self._collected.add(block.collects)
+        return [{"kind": "done", "call": f"variable {block.collects}", "key": "-"}]  # the key drops it if the code changes
 
     def _complete_turn(self, frame: FrameType, block: Block, indexed: frozenset[int], unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
         # A loop that first stores where it is, unchanged at first, resumes with the same turn.
