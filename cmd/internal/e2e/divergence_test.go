@@ -59,6 +59,30 @@ def unmemoised():
     crash_once("unmemoised")
 
 
+total, position = coflux.Checkpoint("total", default=0), coflux.Checkpoint("position", default=0)
+
+
+@workflow(durable=True)
+def inflated():
+    for account in "ab":
+        transfer(account, "item")
+        total.set(total.get() + 10)
+    coflux.flush()
+    crash_once("inflated")
+    return total.get()
+
+
+@workflow(durable=True, strict=True)
+def forgetful():
+    references = []
+    for i in range(position.get(), 2):
+        references.append(transfer("4711", i))
+        position.set(i + 1)
+    coflux.flush()
+    crash_once("forgetful")
+    return references
+
+
 @workflow(durable=True)
 def nap():
     transfer("4711", "once")
@@ -99,6 +123,8 @@ func TestDivergenceAndSleep(t *testing.T) {
 	if _, text := inspect("reordered", `Result: "done"`); strings.Contains(text, "warning") {
 		t.Errorf("calls that were only reordered got a warning:\n%s", text)
 	}
+	inspect("inflated", "count twice")
+	inspect("forgetful", "the variable 'references' lacks")
 	run, _ := inspect("nap", "use coflux.sleep()")
 	n.said(``, "runs", "cancel", run)
 

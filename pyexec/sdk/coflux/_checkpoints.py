@@ -95,7 +95,7 @@ class Checkpoint(Generic[T]):
         """Returns _values() for a read, which may decide what a resumed function skips."""
         values, history = _values(), _context.current().history
         if history is not None:
-            history.get_turns().read(self._name)
+            history.read(self._name)
         return values
 
     def __repr__(self) -> str:

@@ -14,7 +14,7 @@ from _thread import RLock, _count, get_ident
 from collections import deque
 from contextvars import ContextVar
 
-from coflux._stack import stack
+from coflux._stack import line_of, stack
 
 TYPE_CHECKING = False
 
@@ -37,6 +37,11 @@ _LAST = "last "
 _USE_SLEEP = (
     "suspend() at {} has restarted this function several times without a new call. It never returns: the function starts "
     "again from its beginning. To wait and then continue on the next line, use coflux.sleep()."
+)
+
+_INFLATED = (
+    "A loop adds to the checkpoint {!r} and is replayed from its start, so the turns of earlier attempts count twice. "
+    "Use an ordinary variable: a replay fills it again."
 )
 
 # Whether the current call is for later items of a parallel map, whose timing is not replayed.
@@ -279,6 +284,20 @@ class History:
             for params, observations in (({}, unsent), (checkpoints or {}, done)):
                 if params or observations:
                     self._context.channel.notify("checkpoint_update", {"execution_id": self._context.execution_id, **params, "observations": observations or []})
+
+    def read(self, name: str) -> None:
+        """Notes a read of a checkpoint, and objects if it uses a value that a replay has inflated."""
+        self.get_turns().read(name)
+        counted = self._recorded.get(("done", f"counter {name}"))
+        if counted and ("done", f"total {name}") not in self._recorded and [line_of(frame) for frame in stack()[:1]] != [counted[0]["key"]]:
+            counted.clear()
+            self.object_to(_INFLATED.format(name))
+
+    def object_to(self, problem: str) -> None:
+        """Fails a strict step, and warns about any other."""
+        if self.strict:
+            raise RuntimeError(problem)
+        self.flush({"warnings": [problem]})
 
     def write(self, name: str, params: dict[str, object], unchanged: Callable[[], bool]) -> None:
         """Sends a change of a checkpoint, with the records of what it completes."""

@@ -74,6 +74,15 @@ def blocks(code: CodeType, line: int, reads: frozenset[int], own: frozenset[int]
     return found, _Flow(function, own, inherited).depends(path[-1])
 
 
+@functools.cache
+def adds_in_a_loop(code: CodeType, line: int) -> bool:
+    """Reports whether a write adds to the value that it reads, once for each turn of a loop."""
+    tree = _parse(code.co_filename)
+    around = [node for node in ast.walk(tree) if isinstance(node, (ast.stmt, ast.Call)) and node.lineno <= line <= _last(node)] if tree else []
+    writes = [node for node in around if isinstance(node, ast.Call) and getattr(node.func, "attr", "") in ("set", "update") and _reading(node)]
+    return any(isinstance(node, _LOOPS) for node in around) and any(isinstance(each, (ast.Add, ast.Sub)) for write in writes for each in ast.walk(write))
+
+
 def _reading(node: ast.AST) -> list[ast.Attribute]:
     return [each for each in ast.walk(node) if isinstance(each, ast.Attribute) and each.attr in ("get", "is_set", "update")]
 
@@ -138,21 +147,21 @@ class _Flow:
             if self.depends(node.iter):  # a count that islice or zip adds starts again
                 return Block(node.lineno, _last(node), not _is_limited(node.iter))
             if guards := self._guards(node, ast.Continue):
-                return Block(guards[0].lineno, _last(node), True)
+                return Block(guards[0].lineno, _last(node), _is_position(guards[0].test, node))
             if guards := self._guards(node, (ast.Break, ast.Return)):
                 return Block(guards[0].lineno, _last(node), False)
         elif isinstance(node, ast.While):
             tests = [node.test, *(guard.test for guard in self._guards(node, (ast.Break, ast.Return, ast.Continue)))]
-            # A counter that the checkpoint does not restore starts again.
-            counters = {_path(each.target) for each in ast.walk(node) if isinstance(each, ast.AugAssign)} - self._names
-            if isinstance(node.test, ast.Constant) and not (delegated and counters) and self._feeds(node, calls) or any(map(self.depends, tests)):
-                return Block(node.lineno, _last(node), counters.isdisjoint(_mentions(node.test)) and not self._polls(node, node.body))
+            restarts = self._restarts(node, calls)
+            if isinstance(node.test, ast.Constant) and not (delegated and restarts) and self._feeds(node, calls) or any(map(self.depends, tests)):
+                return Block(node.lineno, _last(node), not restarts and not self._polls(node, node.body))
             exits = [each.test for each in _own_statements(node) if isinstance(each, ast.If) and isinstance(each.body[-1], (ast.Break, ast.Return))]
             if isinstance(node.test, ast.Constant) and any(isinstance(each, ast.Call) and isinstance(each.func, ast.Name) and not each.args for test in exits for each in ast.walk(test)):
                 return Block(node.lineno, _last(node), False)  # a test such as finished() may read the checkpoint
         elif isinstance(node, ast.If) and self.depends(node.test):
             body = node.body + node.orelse
-            repeats = _suspends(body) or any(isinstance(each, _LOOPS) for each in outer)
+            loop = next((each for each in reversed(outer) if isinstance(each, _LOOPS)), None)
+            repeats = _suspends(body) or isinstance(loop, _FOR) and _is_position(node.test, loop) or isinstance(loop, ast.While) and not self._restarts(loop, calls)
             return Block(node.lineno, _last(node), repeats and not self._polls(node, body))
         elif isinstance(node, _FUNCTIONS) and self._reads:
             if guards := self._guards(node, ast.Return):
@@ -160,6 +169,21 @@ class _Flow:
             if _suspends(node.body):
                 return Block(min(self._reads), _last(node), False)
         return None
+
+    def _restarts(self, loop: ast.While, calls: frozenset[int]) -> bool:
+        """Reports whether a loop also has a position of its own, which the checkpoint does not restore."""
+        counters, consumed = set(), set()
+        for each in ast.walk(loop):
+            if isinstance(each, ast.AugAssign):
+                counters.add(_path(each.target))
+            elif isinstance(each, ast.Assign) and _path(each.targets[0]) in _mentions(each.value):
+                counters.add(_path(each.targets[0]))
+            elif isinstance(each, ast.Call) and isinstance(each.func, ast.Attribute) and each.func.attr in ("pop", "popleft", "popitem", "remove"):
+                consumed.add(_path(each.func.value))
+            elif isinstance(each, ast.Call) and _path(each.func) == "next" and each.args:
+                consumed.add(_path(each.args[0]))
+        uses = [loop.test, *(each for each in ast.walk(loop) if isinstance(each, ast.Subscript) or isinstance(each, ast.Call) and each.lineno in calls)]
+        return bool((consumed | counters & {name for each in uses for name in _mentions(each)}) - self._names - {""})
 
     def _feeds(self, loop: ast.While, calls: frozenset[int]) -> bool:
         """Reports whether the checkpoint reaches a call of a task in a loop, or a loop inside it."""
@@ -254,6 +278,15 @@ def _path(node: ast.AST) -> str:
     if isinstance(node, (ast.Subscript, ast.Starred)):
         return _path(node.value)
     return f"{base}.{node.attr}" if isinstance(node, ast.Attribute) and (base := _path(node.value)) else ""
+
+
+def _is_position(test: ast.expr, loop: ast.For | ast.AsyncFor) -> bool:
+    """Reports whether a condition asks if a turn is done. One such as a spending cap stays true for it."""
+    if any(isinstance(each, (ast.In, ast.NotIn)) for each in ast.walk(test)):
+        return not _mentions(test).isdisjoint(_mentions(loop.target))
+    index = loop.target.elts[0] if isinstance(loop.target, ast.Tuple) else loop.target
+    counts = isinstance(loop.iter, ast.Call) and _path(loop.iter.func) in ("range", "enumerate")
+    return counts and isinstance(test, ast.Compare) and _path(index) in map(_path, [test.left, *test.comparators])
 
 
 def _is_limited(items: ast.expr) -> bool:

@@ -40,9 +40,7 @@ def begin(context: Context, target: Target[..., Any], given: dict[str, Any]) -> 
         history.strict = target.strict
         history.flush({"strict": target.strict})
     for name in history.lost_variables():
-        if history.strict:
-            raise RuntimeError(_LOST_VARIABLE.format(target.name, name))
-        history.flush({"warnings": [_LOST_VARIABLE.format(target.name, name)]})
+        history.object_to(_LOST_VARIABLE.format(target.name, name))
     _watch_asyncio()
     if end := history.unfinished_sleep():
         from coflux import _time

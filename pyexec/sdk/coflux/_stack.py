@@ -26,6 +26,10 @@ def stack() -> list[FrameType]:
     return frames
 
 
+def line_of(frame: FrameType) -> str:
+    return f"{frame.f_code.co_name}:{frame.f_lineno}"
+
+
 class Snapshot:
     """The frames of a thread or asyncio task at one moment."""
 

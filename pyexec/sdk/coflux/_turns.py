@@ -11,7 +11,7 @@ import contextvars
 from _thread import RLock, get_ident
 
 from coflux._last_turn import LastTurn
-from coflux._stack import Snapshot, stack
+from coflux._stack import Snapshot, line_of, stack
 
 TYPE_CHECKING = False
 
@@ -68,13 +68,14 @@ class Turns:
         self._called = False  # since the last write
         self._unsettled: set[str] = set()  # checkpoints that a replay would read changed, and change again
         self._collected: set[str] = set()  # variables that a replay would lose
+        self._counters: dict[str, bool] = {}  # by checkpoint that a loop adds to: a replay adds again
         self.last_turn = LastTurn()
         self._collectors: dict[object, list[Event]] = {}  # by loop over a stream, which knows its turns
 
     def call(self, params: dict[str, object]) -> list[dict[str, Any]]:
         """Notes the call or prompt that is sent next, and returns the records to send ahead of it."""
         frames, number = stack(), self._channel.next_request
-        params["site"] = site = " ".join(f"{frame.f_code.co_name}:{frame.f_lineno}" for frame in frames[:3]) or "?"
+        params["site"] = site = " ".join(map(line_of, frames[:3])) or "?"
         for frame in self._with_readers(frames):
             self._call_lines.setdefault(frame.f_code, set()).add(frame.f_lineno)
         event = Event("call", number, site, id(frames[0]) if frames else 0)
@@ -146,6 +147,7 @@ class Turns:
                 if not block.certain and not block.loop and loops and frame is loops[0][0]:
                     continue  # a guard of the function says nothing about the turns of its loop
                 records += self._complete_block(frame, block, loops, unchanged) + self._note_state(name, frame, block)
+            records += [] if blocks else self._note_counter(name)
             if self._call_lines and (ending := next((each for each in loops if each[1].tests_last), None)):
                 self.last_turn.completed(*ending)
                 records.insert(0, {"kind": "turn"})
@@ -227,10 +229,23 @@ class Turns:
             return []
         self.steering = name
         self._companions.setdefault(name, {name}).update(written)
-        if not block.collects or not self._call_lines or block.collects in self._collected:
+        # These totals turn out to belong to skipped turns. A key drops a record if the code changes.
+        calls = [f"total {each}" for each in written if self._counters.get(each)]
+        self._counters.update(dict.fromkeys(written, False))
+        if block.collects and self._call_lines and block.collects not in self._collected:
+            self._collected.add(block.collects)
+            calls.append(f"variable {block.collects}")
+        return [{"kind": "done", "call": call, "key": "-"} for call in calls]
+
+    def _note_counter(self, name: str) -> list[dict[str, Any]]:
+        """Returns a record, once, if a replay would add to a checkpoint a second time."""
+        from coflux import _loops
+
+        frames = stack()
+        if name in self._counters or not self._call_lines or not frames or not _loops.adds_in_a_loop(frames[0].f_code, frames[0].f_lineno):
             return []
-        self._collected.add(block.collects)
-        return [{"kind": "done", "call": f"variable {block.collects}", "key": "-"}]  # the key drops it if the code changes
+        self._counters[name] = not self.is_in_loop(name) and not self._collectors
+        return [{"kind": "done", "call": f"counter {name}", "key": line_of(frames[0])}] if self._counters[name] else []
 
     def _complete_turn(self, frame: FrameType, block: Block, indexed: frozenset[int], unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
         # A loop that first stores where it is, unchanged at first, resumes with the same turn.

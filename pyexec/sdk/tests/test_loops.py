@@ -33,6 +33,11 @@ CASES = {
     "for i in range(3): call(); done.set(done.get() + 1)": "replayed",
     "for i in range(done.get(), 3): call(); done.set(i + 1)": "done",
     "for x in islice(rest(done.get()), 3):\n  call()\n  done.set(1)": "maybe",
+    "for i, x in enumerate(xs):\n  if i < done.get():\n    continue\n  call(x)\n  done.set(i + 1)": "done",
+    "for x in xs:\n  if done.get() + x < 1000:\n    call(x)\n    done.set(1)": "maybe",
+    "for x in xs:\n  if done.get() > 1000:\n    continue\n  call(x)\n  done.set(1)": "maybe",
+    "while queue and done.get() < 1000:\n  call(queue.pop())\n  done.set(1)": "maybe",
+    "i = 0\nwhile done.get() < 1000:\n  call(xs[i])\n  i += 1\n  done.set(1)": "maybe",
     "n = done.get()\ncall()\ndone.set(n + 1)": "replayed",
 }
 
