@@ -29,7 +29,7 @@ func TestPageBelowAPath(t *testing.T) {
 	t.Cleanup(encrypted.Close)
 	m.write("secret", "secret\n")
 	port := startProvider(m, encrypted.URL+"/flows/")
-	n.said("have access now", "issuers", "add", "http://localhost:"+port+"/", "--client-id", "web", "--client-secret-file", filepath.Join(m.code, "secret"), "--grant", "submit if email=test-user2@zitadel.ch")
+	n.said("have access now", "issuers", "add", "http://localhost:"+port+"/", "--client-id", "web", "--client-secret-file", filepath.Join(m.code, "secret"), "--grant", "submit if email=test-user2@example.com")
 
 	page := openTab(t, encrypted.URL+"/flows/", "--ignore-certificate-errors")
 	page.login("test-user2", port)

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	_ "embed"
 	"fmt"
 	"net"
 	"os"
@@ -10,16 +11,27 @@ import (
 	"testing"
 )
 
-// provider is the example of a certified library: it has users, their passwords, and a page on which they log in.
-const provider = "github.com/zitadel/oidc/v3/example/server@v3.55.1"
+// provider is the npm package of a certified OpenID provider.
+const provider = "oidc-provider@8.8.1"
+
+//go:embed testdata/provider/server.mjs
+var providerServer []byte
 
 // startProvider gives the port of an OpenID provider that sends people back to a page.
 func startProvider(m *mesh, page string) (port string) {
 	m.t.Helper()
-	install := exec.Command("go", "install", provider)
-	install.Env = append(os.Environ(), "GOBIN="+m.dir)
+	nodeJS, err := exec.LookPath("node")
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	dir := m.t.TempDir()
+	install := exec.Command("npm", "install", "--prefix", dir, "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund", provider)
 	if out, err := install.CombinedOutput(); err != nil {
-		m.t.Fatalf("the provider cannot be downloaded from the Go registry: %s", out)
+		m.t.Fatalf("%s cannot be downloaded from the npm registry: %s", provider, out)
+	}
+	server := filepath.Join(dir, "server.mjs")
+	if err := os.WriteFile(server, providerServer, 0o600); err != nil {
+		m.t.Fatal(err)
 	}
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -27,7 +39,7 @@ func startProvider(m *mesh, page string) (port string) {
 	}
 	port = fmt.Sprint(free.Addr().(*net.TCPAddr).Port)
 	free.Close()
-	p := launch(m.t, filepath.Join(m.dir, "provider.log"), m.dir, []string{filepath.Join(m.dir, "server")}, "PORT="+port, "REDIRECT_URI="+page+"login/done")
+	p := launch(m.t, filepath.Join(m.dir, "provider.log"), m.dir, []string{nodeJS, server}, "PORT="+port, "REDIRECT_URI="+page+"login/done")
 	m.t.Cleanup(func() { p.kill(m.t) })
 	await(m.t, patience, func() string {
 		conn, err := net.Dial("tcp", "localhost:"+port)
@@ -66,22 +78,22 @@ func TestLoginWithAProvider(t *testing.T) {
 	}
 	url := "http://localhost:" + port + "/"
 	n.said("have access now", "issuers", "add", url, "--client-id", "web", "--client-secret-file", secret,
-		"--grant", "submit if email=test-user2@zitadel.ch", "--grant", "admin if email=other@example.com")
-	n.said(`submit if email=test-user2@zitadel.ch`, "issuers", "list")
+		"--grant", "submit if email=test-user2@example.com", "--grant", "admin if email=other@example.com")
+	n.said(`submit if email=test-user2@example.com`, "issuers", "list")
 
 	page := openTab(t, "https://"+n.host()+"/", "--ignore-certificate-errors")
-	page.login("test-user@localhost", port)
+	page.login("test-user", port)
 	page.shows("may do nothing here", "Back to the page")
 	page.eval(`document.querySelector("a").click()`)
 	page.login("test-user2", port)
 	page.shows("Log out")
-	if user := page.eval(`fetch("/api/discover").then((r) => r.json()).then((d) => d.who + " " + d.role)`); !strings.Contains(user, "test-user2@zitadel.ch submit") {
+	if user := page.eval(`fetch("/api/discover").then((r) => r.json()).then((d) => d.who + " " + d.role)`); !strings.Contains(user, "test-user2@example.com submit") {
 		t.Errorf("the page is used by %s", user)
 	}
 	if cookies := page.eval("document.cookie"); cookies != "" {
 		t.Errorf("the page can read %s", cookies)
 	}
-	n.said("test-user2@zitadel.ch", "tokens", "list")
+	n.said("test-user2@example.com", "tokens", "list")
 	n.said("no access any more", "issuers", "remove", url)
 	page.eval(`location.reload()`)
 	page.shows("Log in", "Token")
