@@ -69,9 +69,10 @@ func (d *decision) cancel(e *state.Execution, reason string) {
 		d.cancelRun(root, reason)
 	}
 	first := firstAttempt(&d.View, e)
-	if d.Run(e.Run).Durable { // after a rerun, it continues steps that earlier attempts have called
+	// After a rerun, it continues steps that earlier attempts have called. The call of a workflow has none.
+	if d.Run(e.Run).Durable && (e.Step == 1 || e.Type == state.TypeTask) {
 		for before := range earlier(&d.View, first) {
-			if before.Lap != e.Lap {
+			if before.Lap != first.Lap {
 				break
 			}
 			first = before

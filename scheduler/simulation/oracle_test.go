@@ -270,7 +270,7 @@ func (o *oracle) cancel(e *oracleExec) {
 	for e.before != nil {
 		e = e.before
 	}
-	for n := attempt(e.id) - 1; n > 0 && o.runDurable[runOf(e.id)]; n-- { // it may continue their calls
+	for n := attempt(e.id) - 1; n > 0 && o.runDurable[runOf(e.id)] && !e.workflow; n-- { // it may continue their calls
 		if earlier := o.execs[fmt.Sprint(step(e.id), ":", n)]; earlier != nil && earlier.workspace == e.workspace {
 			if earlier.lap != e.lap {
 				break
