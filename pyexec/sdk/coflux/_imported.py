@@ -18,7 +18,7 @@ class Watcher:
     def __init__(self, names: Iterable[str], imported: Callable[[str, ModuleType], None]) -> None:
         self._awaited = {*names}
         self._imported = imported
-        for name in self._awaited & {*sys.modules}:
+        for name in [name for name in self._awaited if name in sys.modules]:
             self._see(name, sys.modules[name])
         sys.meta_path.insert(0, self)
 
