@@ -139,6 +139,15 @@ func (a *app) executionOf(ctx context.Context, c *client.Client, workspace, word
 	return e, e.settle(&doc.Value)
 }
 
+// runOrStepOf is executionOf for commands that do not accept an attempt.
+func (a *app) runOrStepOf(ctx context.Context, c *client.Client, workspace, word string) (execution, error) {
+	e, err := a.executionOf(ctx, c, workspace, word)
+	if err == nil && e.attempt != 0 {
+		err = fmt.Errorf("%q names an attempt: give RUN or RUN:STEP", word)
+	}
+	return e, err
+}
+
 // settle finds the step that has the name of a task.
 func (e *execution) settle(doc *client.Run) error {
 	if e.task == "" {

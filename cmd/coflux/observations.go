@@ -29,12 +29,9 @@ func (*runsObservationsOptions) run(ctx context.Context, a *app, args []string) 
 	if err != nil {
 		return err
 	}
-	e, err := a.executionOf(ctx, c, workspace, args[0])
-	switch {
-	case err != nil:
+	e, err := a.runOrStepOf(ctx, c, workspace, args[0])
+	if err != nil {
 		return err
-	case e.attempt != 0:
-		return fmt.Errorf("%q names an attempt: give RUN or RUN:STEP", args[0])
 	}
 	doc, err := c.StepObservations(ctx, workspace, e.run, strconv.Itoa(max(e.step, 1)))
 	switch {

@@ -204,12 +204,9 @@ func (s brokenStep) id() string { return s.run + ":" + strconv.Itoa(s.StepNumber
 
 // stepToRepair finds the step that a word names. Of a run, that is the innermost one from which its failure comes, also in a workflow that it has called.
 func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, word string) (brokenStep, error) {
-	e, err := a.executionOf(ctx, c, workspace, word)
+	e, err := a.runOrStepOf(ctx, c, workspace, word)
 	if err != nil {
 		return brokenStep{}, err
-	}
-	if e.attempt != 0 {
-		return brokenStep{}, fmt.Errorf("%q names an attempt: give RUN or RUN:STEP", word)
 	}
 	for run := e.run; ; {
 		doc, err := c.Run(ctx, workspace, run)

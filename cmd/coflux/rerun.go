@@ -60,12 +60,9 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 	if err != nil {
 		return err
 	}
-	e, err := a.executionOf(ctx, c, workspace, args[0])
-	switch {
-	case err != nil:
+	e, err := a.runOrStepOf(ctx, c, workspace, args[0])
+	if err != nil {
 		return err
-	case e.attempt != 0:
-		return fmt.Errorf("%q names an attempt: give RUN or RUN:STEP", args[0])
 	}
 	e.step = max(e.step, 1) // the workflow
 	if err := a.confirmBatch(ctx, c, workspace, e, o.yes); err != nil {
