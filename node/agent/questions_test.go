@@ -10,7 +10,7 @@ import (
 func TestAStepWithSecretsCanAskQuestions(t *testing.T) {
 	t.Parallel()
 	for _, schema := range []string{"", `{"type":"boolean"}`} {
-		value := pyexec.Inline([]byte(`"/work/x1 very-secret-value"`))
+		value := pyexec.Inline([]byte(`"report.csv very-secret-value"`))
 		value.Canonical, value.Local = "0123456789abcdef0123", true
 		req := pyexec.InputRequest{Template: "{x}?", Schema: schema, Placeholders: map[string]pyexec.Value{"x": value}}
 		if err := (Values{}).hideQuestion((*mask.Masker)(nil).With("very-secret-value"), &req); err != nil {

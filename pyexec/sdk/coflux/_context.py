@@ -138,7 +138,7 @@ class Context:
         return None if found is None else self._learn(keys, found)
 
     async def outcome(self, key: Key, timeout_ms: int | None, wait: Wait | None = None) -> dict[str, Any] | None:
-        """How the handle ended, as select gives it, while the event loop goes on. wait orders it among other events."""
+        """Returns the outcome of a handle without blocking the event loop. wait orders it among other events."""
         if wait is not None:
             if timeout_ms is not None:  # the loop may be waiting for other things too, so it suspends as a whole
                 self.lonely()

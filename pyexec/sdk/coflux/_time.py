@@ -62,11 +62,11 @@ async def asleep(duration: Duration | datetime) -> None:
     end, name = _end(duration, False)
     if not _context.active():
         return await asyncio.sleep(max(end - time.time(), 0))
-    context, patience = _context.current(), _context.patience.get()
+    context, suspense_ms = _context.current(), _context.patience.get()
     with _event_order.waiting() as wait:
         if wait is not None:
             if _can_resume():
-                wait.wake_at, wait.give_up = end, lambda: _give_up(end, patience)
+                wait.wake_at, wait.give_up = end, lambda: _give_up(end, suspense_ms)
             wait.is_for(name)
         while (left := end - time.time()) > 0:
             number = _start(context, left)
@@ -103,12 +103,12 @@ def _can_resume() -> bool:
     return history is not None and (history.turns is None or history.turns.is_safe_to_replay())
 
 
-def _give_up(end: float, patience_ms: int | None) -> None:
+def _give_up(end: float, suspense_ms: int | None) -> None:
     """Suspends the execution until a time, unless it is better to keep the process."""
     context, left = _context.current(), end - time.time()
     if context.history is None or context.writing or not context.history.is_worth_replaying():
         return
-    long = context.is_workflow and left >= LONG - 0.5 if patience_ms is None else left > patience_ms / 1000
+    long = context.is_workflow and left >= LONG - 0.5 if suspense_ms is None else left > suspense_ms / 1000
     threading = sys.modules.get("threading")
     if long and (threading is None or [thread for thread in threading.enumerate() if not thread.daemon] == [threading.current_thread()]):
         context.suspend(None, int(left * 1000) + 1, replays=True)
