@@ -1,0 +1,32 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+)
+
+// realProgram returns the path of a third-party program that .ci/servers installs. It skips the
+// test unless COFLUX_SERVERS is set. Call it in the body of the test function itself: that is how
+// .ci/servers selects its tests.
+func realProgram(t *testing.T, name string) string {
+	t.Helper()
+	if os.Getenv("COFLUX_SERVERS") == "" {
+		t.Skipf("needs %s: runs with .ci/servers", name)
+	}
+	if path, err := exec.LookPath(name); err == nil {
+		return path
+	}
+	// Debian keeps servers outside of an ordinary user's PATH.
+	dirs, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
+	slices.Reverse(dirs)
+	for _, dir := range append(dirs, "/usr/sbin") {
+		if path, err := exec.LookPath(filepath.Join(dir, name)); err == nil {
+			return path
+		}
+	}
+	t.Fatalf("%s is not installed: run this test with .ci/servers '^%s$'", name, t.Name())
+	return ""
+}
