@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/trust"
@@ -172,7 +173,8 @@ func badLogin(w http.ResponseWriter, r *http.Request, err error) error {
 	text := ""
 	for _, sentence := range []string{e.Message, e.Hint} {
 		if sentence != "" {
-			text += strings.ToUpper(sentence[:1]) + sentence[1:] + ". "
+			_, first := utf8.DecodeRuneInString(sentence)
+			text += strings.ToTitle(sentence[:first]) + sentence[first:] + ". "
 		}
 	}
 	_, _ = fmt.Fprintf(w, "<!doctype html><title>Log in - Coflux</title><h1>Log in</h1><p>%s</p><p><a href=\"../\">Back to the page</a></p>", html.EscapeString(text))

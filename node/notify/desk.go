@@ -8,6 +8,7 @@ import (
 	"net/mail"
 	"net/url"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -39,8 +40,8 @@ func (a Address) TellDesk(ctx context.Context, id string, createdAt int64, conte
 		return fmt.Errorf("read the notice: %w", err)
 	}
 	name := strings.TrimSpace(strings.NewReplacer("_", " ", "-", " ").Replace(told.Workflow))
-	subject := strings.ToUpper(name[:min(1, len(name))]) + name[min(1, len(name)):]
-	subject += " " + told.Ending
+	_, first := utf8.DecodeRuneInString(name)
+	subject := strings.ToTitle(name[:first]) + name[first:] + " " + told.Ending
 	body := subject + ".\n\n"
 	if told.Link != "" {
 		where := ""

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"mime"
 	"mime/quotedprintable"
 	"net"
 	"net/http"
@@ -134,6 +135,30 @@ func TestMail(t *testing.T) {
 	if m.Header.Get("Subject") != "[coflux] 3 runs failed" || m.Header.Get("Message-ID") != "<A1@coflux>" || m.Header.Get("Auto-Submitted") != "auto-generated" || strings.Join(box.to, " ") != "a@example.com b@example.com" ||
 		strings.TrimSpace(strings.ReplaceAll(string(body), "\r", "")) != text {
 		t.Errorf("to %v: %s", box.to, box.data)
+	}
+}
+
+func TestDeskMailSubject(t *testing.T) {
+	t.Parallel()
+	box := &mailbox{}
+	server, err := MailServer("smtp://" + serve(t, box, nil) + "/?from=desk@example.com")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for workflow, want := range map[string]string{"monthly_report": "Monthly report", "übersicht": "Übersicht", "請求書": "請求書"} {
+		content, _ := json.Marshal(scheduler.DeskMail{Workflow: workflow, Ending: "is done", To: "ann@example.com"})
+		if err := server.TellDesk(t.Context(), "N1", 0, content); err != nil {
+			t.Fatal(err)
+		}
+		box.mu.Lock()
+		m, err := mail.ReadMessage(strings.NewReader(box.data))
+		box.mu.Unlock()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := new(mime.WordDecoder).DecodeHeader(m.Header.Get("Subject")); got != want+" is done" {
+			t.Errorf("the subject for %s is %q", workflow, got)
+		}
 	}
 }
 
