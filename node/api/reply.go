@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -108,9 +109,9 @@ func (s *Server) readRuns(w http.ResponseWriter, r *http.Request, workspace stri
 
 func quoted(text string) string {
 	if len(text) > 100 {
-		text = text[:100] + "..."
+		text = strings.ToValidUTF8(text[:100], "") + "..."
 	}
-	return strconv.QuoteToASCII(text)
+	return strconv.Quote(text)
 }
 
 func decimal(n int) string { return strconv.Itoa(n) }

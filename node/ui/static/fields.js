@@ -1,6 +1,7 @@
 // Fields for values of a JSON Schema: the form of a workflow, and the answer to a question. They keep what is typed themselves.
 
 import { Exact } from "./api.js";
+import { readNumber } from "./spelling.js";
 import { html } from "./view.js";
 
 /** What a schema refers to within itself. */
@@ -22,7 +23,7 @@ export function kindOf(schema, root = schema) {
     case "integer": case "number": return { kind: "number", whole: s.type === "integer" };
     case "string": return { kind: "text", type: TYPES[s.format] ?? "text" };
   }
-  return { kind: "json", free: !s || Object.keys(s).length === 0, type: s?.type };
+  return { kind: "json", free: !s || Object.keys(s).length === 0, type: s?.type, decimal: s?.title === "a decimal number" };
 }
 
 /** The value as JSON text, as it was written. */
@@ -42,8 +43,8 @@ function local(text) {
   return new Date(at - at.getTimezoneOffset() * 60_000).toISOString().slice(0, -1);
 }
 
-/** The JSON text of what was typed. It throws a sentence if that is not what the field takes. */
-export function encode(field, text) {
+/** The JSON text of what was typed. It throws a sentence if that is not what the field takes. start is what the field began with. */
+export function encode(field, text, start) {
   if (field.kind === "text") {
     return JSON.stringify(field.type === "datetime-local" && text ? new Date(text).toISOString().replace(".000Z", "Z") : text);
   }
@@ -53,13 +54,9 @@ export function encode(field, text) {
     case "choice": case "switch":
       if (plain === "") throw new Error("Nothing is chosen yet.");
       return plain;
-    case "number": {
-      const [, sign, whole = "", fraction = "", exponent = ""] = plain.match(/^([-+]?)(\d+)?(?:\.(\d*))?([eE][+-]?\d+)?$/) ?? [];
-      if (!whole && !fraction) throw new Error(`"${text}" is not a number.`);
-      if (field.whole && !/^[-+]?\d+$/.test(plain)) throw new Error(`"${text}" is not a whole number.`);
-      return `${sign.replace("+", "")}${whole.replace(/^0+(?=\d)/, "") || "0"}${fraction && `.${fraction}`}${exponent}`; // JSON has no .5 and no 007
-    }
+    case "number": return text === start && /^-?[1-9]\d*\.\d+$/.test(text) && !field.whole ? text : readNumber(text, field.whole); // a stored 1.125 is not ambiguous
   }
+  if (field.decimal && !/^("|null$)/.test(plain)) return encode({ kind: "number" }, text, start);
   try {
     const value = JSON.parse(plain);
     const type = Array.isArray(value) ? "array" : typeof value;

@@ -26,13 +26,15 @@ function Input({ f: { id, field, start, optional }, ...rest }) {
 /** The JSON text of a field; undefined if the default counts. It throws a sentence. */
 function valueOf({ id, field, start, optional, chosen }) {
   if (field.kind === "files") {
-    if (chosen.value.some((upload) => !upload.asset.value)) throw new Error("Remove the file that has a problem, or choose another one.");
+    const failed = chosen.value.filter((upload) => !upload.asset.value);
+    if (failed.some((upload) => !upload.retryable)) throw new Error("Remove the file that has a problem, or choose another one.");
+    if (failed.length > 0) throw new Error("A file has not arrived. Press Start to send it again.");
     const files = chosen.value.map((upload) => ({ asset: upload.asset.value }));
     if (files.length > 0) return JSON.stringify(field.many ? files : files[0]);
   } else {
     const { value, validity } = document.getElementById(id);
     if (validity.badInput) throw new Error("This is not complete.");
-    if (value.trim() !== "") return value === start && field.kind !== "choice" ? undefined : read(field, value); // a choice is shown with the run
+    if (value.trim() !== "") return value === start && field.kind !== "choice" ? undefined : read(field, value, start); // a choice is shown with the run
     if (start !== "" && !field.nullable) { // the default was removed
       if (field.kind === "lines" || field.type === "text") return read(field, "");
       throw new Error("Fill this in.");
@@ -60,7 +62,9 @@ export function Form({ flow: { workspaceId, module, target, parameters }, help, 
   };
   const start = async () => {
     setBusy("It starts as soon as the files have arrived. Leave this page open.");
-    await Promise.all(fields.flatMap((f) => f.chosen.value.map((upload) => upload.done)));
+    const all = fields.flatMap((f) => f.chosen.value);
+    for (const upload of all) if (upload.problem.value && upload.retryable) upload.begin();
+    await Promise.all(all.map((upload) => upload.done));
     setBusy("Starting…");
     const values = [];
     const wrong = {};

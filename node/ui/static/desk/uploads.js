@@ -7,12 +7,13 @@ import { asked } from "./place.js";
 import { plainly } from "./words.js";
 
 const LARGEST = 5 * 2 ** 30;
+const MAX_NAME_BYTES = 255;
 
 let queue = Promise.resolve();
 let unfinished = 0;
 addEventListener("beforeunload", (event) => { if (unfinished > 0) event.preventDefault(); });
 
-/** A file on its way. asset is set once it has arrived, problem if it cannot, and done resolves in both cases. */
+/** A file on its way. asset is set once it has arrived, problem if it cannot, and done resolves in both cases. retryable: the problem may pass. */
 class Upload {
   sent = signal(0);
   asset = signal("");
@@ -22,6 +23,7 @@ class Upload {
     Object.assign(this, { file, workspace });
     if (endings.length > 0 && !endings.some((ending) => file.name.toLowerCase().endsWith(ending))) this.problem.value = `This kind of file does not fit. Choose one that ends with ${endings.join(" or ")}.`;
     else if (file.size > LARGEST) this.problem.value = `This file is too large. The most is ${bytes(LARGEST)}.`;
+    else if (new TextEncoder().encode(file.name.normalize()).length > MAX_NAME_BYTES) this.problem.value = "The name of this file is too long. Give it a shorter name, and choose it again.";
     else this.begin();
   }
 
@@ -40,6 +42,7 @@ class Upload {
     return new Promise((resolve) => {
       request.onloadend = () => {
         const { status, response } = request;
+        this.retryable = status === 0 || status === 408 || status === 429 || status >= 500;
         if (status === 200 && response?.asset) this.asset.value = response.asset;
         else if (status === 0) this.problem.value = "It could not be sent. The connection may be lost, or this is a folder, or the file has changed since you chose it.";
         else this.problem.value = status === 413 ? "This file is too large to be sent here." : plainly(new Refusal(status, response ?? {}));

@@ -1,6 +1,7 @@
 // What a workflow says about itself, in the words of people who do not program.
 
 import { encode, kindOf } from "../fields.js";
+import { readDate } from "../spelling.js";
 
 /** monthly_report as "Monthly report". */
 export function title(name) {
@@ -73,24 +74,22 @@ export function hintsOf({ kind, whole, endings, each, schema: s }) {
     decimal: [`A number${limits && `, ${limits}`}.`],
     text: [counted("characters")],
     files: [endings?.length > 0 && `Takes ${endings.join(", ")}.`, counted("files")],
-    lines: ["One in each line.", each?.texts && `Each is one of: ${each.texts.map((text) => JSON.parse(text)).join(", ")}.`, each?.type === "date" && "Write days like 2026-12-31.", counted("lines")],
+    lines: ["One in each line.", each?.texts && `Each is one of: ${each.texts.map((text) => JSON.parse(text)).join(", ")}.`, each?.type === "date" && "Write days like 2026-12-31 or 31.12.2026.", counted("lines")],
     json: [s.type && `Written as JSON, like ${s.type === "array" ? '["a", 1]' : JSON.stringify(Object.fromEntries(Object.keys(s.properties ?? { name: 1 }).map((key) => [key, "…"])))}.`],
   }[kind] ?? [];
   return [...hints, s.examples?.length > 0 && `For example: ${s.examples.join(", ")}.`].filter(Boolean).join(" ");
 }
 
-/** The JSON text of what was typed. It throws a sentence if that is not what the field takes. */
-export function read(field, text) {
-  if (field.kind === "lines") return `[${text.split("\n").map((line) => line.trim()).filter(Boolean).map((line) => readLine(field.each, line)).join(",")}]`;
+/** The JSON text of what was typed. It throws a sentence if that is not what the field takes. start is what the field began with. */
+export function read(field, text, start = "") {
+  if (field.kind === "lines") return `[${text.split("\n").map((line) => line.trim()).filter(Boolean).map((line) => readLine(field.each, line, start.split("\n"))).join(",")}]`;
   if (field.asTyped) return JSON.stringify(text);
-  if (field.kind !== "number" && field.kind !== "decimal") return encode(field, text);
-  const plain = text.trim();
-  if (/^[-+]?[1-9]\d{0,2},\d{3}$/.test(plain)) throw new Error(`"${plain}" can be read in two ways. Write ${plain.replace(",", "")}${field.whole ? "" : ` or ${plain.replace(",", ".")}`}.`);
-  return encode({ ...field, kind: "number", nullable: false }, /^[-+]?\d*,\d+$/.test(plain) && !field.whole ? plain.replace(",", ".") : plain);
+  return encode(["number", "decimal"].includes(field.kind) ? { ...field, kind: "number", nullable: false } : field, text, start);
 }
 
-function readLine(field, line) {
-  return field.kind === "choice" ? field.texts.find((text) => String(JSON.parse(text)) === line) ?? JSON.stringify(line) : read(field, line);
+function readLine(field, line, defaults) {
+  if (field.kind === "choice") return field.texts.find((text) => String(JSON.parse(text)) === line) ?? JSON.stringify(line);
+  return field.type === "date" ? JSON.stringify(readDate(line)) : read(field, line, defaults.includes(line) ? line : "");
 }
 
 /** A sentence of the node as the desk says it. */

@@ -42,11 +42,11 @@ function fieldsOf(doc, id) {
 
 /** The JSON text of an answer. */
 function answer(fields, elements) {
-  if (!fields[0].name) return encode(fields[0].field, elements[fields[0].id].value);
+  if (!fields[0].name) return encode(fields[0].field, elements[fields[0].id].value, fields[0].start);
   const parts = [];
   for (const f of fields) {
     const text = elements[f.id].value;
-    if (text !== "" || !f.optional) parts.push(`${JSON.stringify(f.name)}:${encode(f.field, text)}`);
+    if (text !== "" || !f.optional) parts.push(`${JSON.stringify(f.name)}:${encode(f.field, text, f.start)}`);
   }
   return `{${parts.join(",")}}`;
 }

@@ -65,7 +65,7 @@ function Form({ workspace, module, target, parameters, before, recurring }) {
       const text = form.current.elements[f.id].value;
       try {
         if (f.kept !== undefined && text === begun.current[f.name]) given[f.name] = f.kept;
-        else if (text.trim() !== "") given[f.name] = encode(f.field, text);
+        else if (text.trim() !== "") given[f.name] = encode(f.field, text, f.start);
         else if (f.empty === undefined) wrong[f.name] = "This has no default, so it needs a value.";
       } catch (error) { wrong[f.name] = error.message; }
     }
