@@ -15,7 +15,8 @@ import (
 // project is what pyproject.toml says about the package.
 type project struct {
 	Name, Version, Description, Readme, License string
-	Python                                      string `toml:"requires-python"`
+	Python                                      string              `toml:"requires-python"`
+	Extras                                      map[string][]string `toml:"optional-dependencies"`
 	URLs                                        struct{ Source string }
 }
 

@@ -148,6 +148,10 @@ func TestWheel(t *testing.T) {
 			t.Errorf("%s lacks %q", name, want)
 		}
 	}
+	if metadata := read(base + ".dist-info/METADATA"); !strings.Contains(metadata, "\nProvides-Extra: sheets\nRequires-Dist: openpyxl") ||
+		strings.Count(metadata, "\nRequires-Dist: ") != strings.Count(metadata, "; extra == ") {
+		t.Errorf("libraries have to be extras: %.800s", metadata)
+	}
 }
 
 func TestNotes(t *testing.T) {

@@ -6,8 +6,10 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -104,8 +106,14 @@ func (w *wheelWriter) describe(info, tags string) error {
 		return err
 	}
 	metadata := "Metadata-Version: 2.4\nName: " + project.Name + "\nVersion: " + pythonVersion(version.Release) + "\nSummary: " + project.Description +
-		"\nRequires-Python: " + project.Python + "\nLicense-Expression: " + project.License + "\nLicense-File: LICENSE\nProject-URL: Source, " + project.URLs.Source +
-		"\nDescription-Content-Type: text/markdown\n\n" + project.withFullLinks(string(readme))
+		"\nRequires-Python: " + project.Python + "\nLicense-Expression: " + project.License + "\nLicense-File: LICENSE\nProject-URL: Source, " + project.URLs.Source
+	for _, extra := range slices.Sorted(maps.Keys(project.Extras)) {
+		metadata += "\nProvides-Extra: " + extra
+		for _, requirement := range project.Extras[extra] {
+			metadata += fmt.Sprintf("\nRequires-Dist: %s; extra == %q", requirement, extra)
+		}
+	}
+	metadata += "\nDescription-Content-Type: text/markdown\n\n" + project.withFullLinks(string(readme))
 	about := "Wheel-Version: 1.0\nGenerator: coflux-release\nRoot-Is-Purelib: false\n"
 	for tag := range strings.SplitSeq(tags, ".") {
 		about += "Tag: py3-none-" + tag + "\n"

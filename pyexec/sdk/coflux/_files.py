@@ -11,7 +11,7 @@ import sys
 import tempfile
 import types
 import typing
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
 from coflux import _context
@@ -50,18 +50,31 @@ class File(_Path):
         _from_parts = _Path._from_parts
         _from_parsed_parts = _Path._from_parsed_parts
 
-    def rows(self, *columns: str) -> list[dict[str, Any]]:
-        """Reads a `.csv` or `.xlsx` as people save it, and gives a dict with the named columns for each row that is not empty, also one with a total.
+    def rows(
+        self,
+        *columns: str,
+        sheet: str | None = None,
+        hidden: bool | None = None,
+        encoding: str | None = None,
+        types: Mapping[str, Callable[[Any], Any]] | None = None,
+    ) -> list[dict[str, Any]]:
+        """Reads a `.csv` or `.xlsx`, and returns a dict with the named columns for each row that is not empty.
 
-        Headings are found in any case and order, below a title, and on the first sheet that has them. A CSV may have commas, semicolons or tabs, and be
-        UTF-8, UTF-16 or Windows-1252. Its values are the texts as they stand there, such as "2,50". Workbooks need the package openpyxl, and
-        give numbers and dates. An empty cell is None. A file that does not fit raises a ValueError that tells its sender why.
+        Headings are found in any case and order, below a title, and on the first visible sheet that
+        has them. Without `types`, a CSV gives strings such as "2,50", and a workbook gives numbers
+        and dates too. An empty cell is None. A file that cannot be read correctly raises a
+        ValueError with the cause and the row. What is doubtful is logged as a warning. The desk
+        shows both to the sender. Workbooks need the package openpyxl.
 
         columns: the headings.
+        sheet: the name of the sheet to read, even if it is hidden. A CSV ignores it.
+        hidden: False leaves out hidden and filtered rows. True reads them, and a hidden sheet if no visible one has the columns. None reads the rows with a warning.
+        encoding: the encoding of a CSV that is not Unicode, such as "cp1250".
+        types: for each column to convert, Decimal, float, int, date, datetime, time, bool, str, or a function of the cell. One number or date format must fit the whole column.
         """
         from coflux import _sheets
 
-        return _sheets.rows(self, columns)
+        return _sheets.rows(self, columns, sheet, hidden, encoding, types or {})
 
     def __reduce__(self) -> tuple[Any, ...]:
         return (fetch, (kept(self),)) if keeper.get() else (File, (str(self),))  # copies and sub-processes need the path alone

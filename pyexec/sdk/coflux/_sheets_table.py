@@ -1,0 +1,73 @@
+"""What the readers of CSV files and of workbooks share: the search for headings, and the result."""
+
+from __future__ import annotations
+
+import unicodedata
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+# The headings must be in one of this many rows at the top.
+MAX_HEADING_ROW = 50
+
+
+@dataclass
+class Table:
+    """The requested columns of a file."""
+
+    source: str  # for messages: the name of the file, and of the sheet
+    rows: dict[int, dict[str, Any]] = field(default_factory=dict)  # by row number
+    warnings: list[str] = field(default_factory=list)
+
+
+class Headings:
+    """Finds the row that has the requested columns, and remembers the closest miss."""
+
+    def __init__(self, columns: Sequence[str]) -> None:
+        self.columns = columns
+        self.missing = list(columns)
+        self._keys = {column: normalize(column) for column in columns}
+
+    def match(self, cells: Iterable[object]) -> bool:
+        """Reports whether a row has all the headings."""
+        found = {normalize(cell) for cell in cells}
+        absent = [column for column, key in self._keys.items() if key not in found]
+        if absent:
+            self.missing = min(self.missing, absent, key=len)
+        return not absent
+
+    def positions(self, source: str, cells: Iterable[tuple[int, object]]) -> dict[str, int]:
+        """Returns the position of each column, given the numbered cells of a row that matches."""
+        found: dict[str, list[int]] = {}
+        for position, cell in cells:
+            found.setdefault(normalize(cell), []).append(position)
+        for column, key in self._keys.items():
+            if len(found[key]) > 1:
+                raise ValueError(f"{source} has several columns with the heading {column}: keep one of them.")
+        return {column: found[key][0] for column, key in self._keys.items()}
+
+    def not_found(self, source: str) -> ValueError:
+        return ValueError(f"{source} has no column with the heading {' or '.join(self.missing)}.")
+
+
+def normalize(heading: object) -> str:
+    """Returns the form in which headings and sheet names are compared."""
+    text = "" if heading is None else str(heading)[:1000]
+    return unicodedata.normalize("NFC", " ".join(text.replace("_", " ").split()).casefold())
+
+
+def quote(value: object) -> str:
+    """Returns a cell as messages show it: short, printable and on one line."""
+    text = " ".join(str(value).split())
+    text = "".join(char if char.isprintable() else "?" for char in text[:41])
+    return f'"{text}"' if len(text) <= 40 else f'"{text[:37]}..."'
+
+
+def listed(items: Sequence[object]) -> str:
+    """Returns "1, 2 and 3", and counts the items after the fifth."""
+    names = [str(item) for item in items[:5]] + ([f"{len(items) - 5:,} more"] if len(items) > 5 else [])
+    return " and ".join(filter(None, [", ".join(names[:-1]), names[-1]]))
+
+
+def row_numbers(numbers: Sequence[int]) -> str:
+    return f"{'row' if len(numbers) == 1 else 'rows'} {listed(numbers)}"
