@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/blob"
+	"github.com/coflux-mesh/coflux/node/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -161,6 +162,44 @@ func TestOnlyErrorsOfTheAuthorAreShownAtTheDesk(t *testing.T) {
 		if explains(&state.Error{Type: kind}, "shop.flows") != want {
 			t.Errorf("%s is shown: %v", kind, !want)
 		}
+	}
+}
+
+func TestOnlyWarningsForTheSenderAreShownAtTheDesk(t *testing.T) {
+	t.Parallel()
+	m := newMemory(t)
+	s, w := m.server(nil)
+	run := &state.DeskRun{Run: m.submit(w, "m", "flow").RunID, Workspace: w}
+	log := func(workspace, text, shownTo string) {
+		m.logs.list = append(m.logs.list, journal.Entry{RunID: run.Run, WorkspaceID: workspace, Level: levelWarning, Template: &text,
+			Values: map[string]journal.Value{"shown_to": {Type: "raw", Data: json.RawMessage(strconv.Quote(shownTo))}}})
+	}
+	warnings := func() []string { return s.deskWarnings(t.Context(), m.store.View(), run) }
+	m.logs.page = 2
+	log(w, "a password, shown_to=sender", "")
+	log("another workspace", "a rerun elsewhere", "sender")
+	for _, text := range []string{"hidden rows", "hidden rows", "two sheets"} {
+		log(w, text, "sender")
+	}
+	if got := warnings(); !slices.Equal(got, []string{"hidden rows", "two sheets"}) {
+		t.Errorf("%q", got)
+	}
+	for i := range maxDeskWarnings {
+		log(w, strconv.Itoa(i), "sender")
+	}
+	if got := warnings(); len(got) != maxDeskWarnings+1 || got[maxDeskWarnings] != moreWarnings {
+		t.Errorf("of many: %q", got)
+	}
+	m.logs.slow = true
+	if got := warnings(); !slices.Equal(got, []string{unknownWarnings}) {
+		t.Errorf("without the log: %q", got)
+	}
+}
+
+func TestRefusalsQuoteLettersOfAnyScript(t *testing.T) {
+	t.Parallel()
+	if got := quoted("\u202e\n" + strings.Repeat("請", 120)); got != `"\u202e\n`+strings.Repeat("請", 32)+`..."` {
+		t.Error(got)
 	}
 }
 

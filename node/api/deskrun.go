@@ -51,8 +51,9 @@ func explains(e *state.Error, module string) bool {
 	return e.Type == "builtins.ValueError" || strings.HasPrefix(e.Type, top+".")
 }
 
-// deskRunOf makes the document of the caller's run that a request names.
-func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request) (doc client.DeskResult, err error) {
+// deskRunOf makes the document of the caller's run that a request names. Warnings cost a
+// search of the log, so they are optional.
+func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request, withWarnings bool) (doc client.DeskResult, err error) {
 	id, err := query(r, "runId")
 	if err != nil {
 		return doc, err
@@ -70,6 +71,9 @@ func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request) (doc client.D
 	}
 	var result *state.Result
 	doc.DeskRun, result = newDeskRun(v, row)
+	if withWarnings && (doc.Status == statusCompleted || doc.Status == statusFailed) {
+		doc.Warnings = s.deskWarnings(r.Context(), v, row)
+	}
 	doc.Given = []client.DeskValue{}
 	if step := v.Step(state.StepID{Run: id, Number: 1}); step != nil {
 		for i := range min(len(step.Arguments), len(row.Parameters)) {
@@ -121,7 +125,7 @@ func (s *Server) deskValue(ctx context.Context, v *state.View, in *state.Value) 
 }
 
 func (s *Server) deskRun(w http.ResponseWriter, r *http.Request) error {
-	doc, err := s.deskRunOf(w, r)
+	doc, err := s.deskRunOf(w, r, true)
 	if err != nil {
 		return err
 	}
@@ -131,7 +135,7 @@ func (s *Server) deskRun(w http.ResponseWriter, r *http.Request) error {
 
 // deskFile sends a blob that the document of one of the caller's runs names.
 func (s *Server) deskFile(w http.ResponseWriter, r *http.Request) error {
-	doc, err := s.deskRunOf(w, r)
+	doc, err := s.deskRunOf(w, r, false)
 	if err != nil {
 		return err
 	}

@@ -36,6 +36,7 @@ type DeskResult struct {
 	Given      []DeskValue `json:"given"`
 	Result     *DeskValue  `json:"result"`
 	Problem    string      `json:"problem,omitempty"`    // the message of a ValueError, or of an exception that the workflow's own package defines
+	Warnings   []string    `json:"warnings,omitempty"`   // about the files that were sent, once the run has completed or failed
 	CanMail    bool        `json:"canMail"`              // whether the workspace has a mail server
 	MailTo     string      `json:"mailTo,omitempty"`     // who is told of the end
 	MailFailed bool        `json:"mailFailed,omitempty"` // the mail could not be delivered yet

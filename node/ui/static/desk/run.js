@@ -8,8 +8,14 @@ import { STATES, isOver, plainly, when } from "./words.js";
 
 const ADDRESS = "coflux-desk-mail";
 
-/** New runs are looked at often, because many are short. */
-const pause = (run) => (isOver(run.status) ? run.mailTo && 15_000 : Date.now() - run.createdAt < 30_000 ? 700 : 3000);
+/** Returns the polling interval of a run. New runs are polled often, because many are short. */
+function intervals() {
+  let followUps = 2; // warnings travel with the log, which can arrive after the result
+  return (run) => {
+    if (!isOver(run.status)) return Date.now() - run.createdAt < 30_000 ? 700 : 3000;
+    return followUps-- > 0 ? 2000 : run.mailTo && 15_000;
+  };
+}
 
 function Mail({ run, changed }) {
   const [problem, setProblem] = useState("");
@@ -40,12 +46,13 @@ function Standing({ run }) {
 export function Run({ id, back }) {
   const [version, setVersion] = useState(0);
   const [problem, setProblem] = useState("");
-  const { value: run, error } = useAsked(asked("/api/desk/run", { runId: id }), pause, version);
+  const { value: run, error } = useAsked(asked("/api/desk/run", { runId: id }), intervals(), version);
   const changed = () => setVersion((n) => n + 1);
   const stop = () => confirm("Stop it? What it has done so far is not undone.") && post(asked("/api/desk/stop"), { runId: id }).then(changed, (refusal) => setProblem(plainly(refusal)));
   const over = run && isOver(run.status);
   return html`${error && html`<p class="away" role="alert">${plainly(error)}</p>`}
     ${run && html`<div class=${`state ${run.status}`} role="status"><h2>${STATES[run.status]}</h2><${Standing} run=${run} /></div>
+      ${run.warnings && html`<div class="state warnings" role="alert"><h2>Please check</h2>${run.warnings.map((text) => html`<p key=${text}>${text}</p>`)}</div>`}
       ${!over && run.canMail && html`<${Mail} run=${run} changed=${changed} />`}
       ${run.mailFailed && html`<p class="problem">The mail to ${run.mailTo} could not be sent yet.</p>`}
       ${run.result && html`<${Result} run=${run} />`}

@@ -1,0 +1,71 @@
+package api
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/journal"
+)
+
+const (
+	maxDeskWarnings = 20
+	// maxReusedSteps limits how many steps of other runs are searched for warnings.
+	maxReusedSteps      = 20
+	deskWarningsTimeout = 5 * time.Second
+
+	levelWarning = 4
+
+	moreWarnings    = "There are more warnings than are shown here."
+	unknownWarnings = "It could not be checked whether there are warnings about your files. Reload this page to try again."
+)
+
+// deskWarnings returns the warnings of a run that are addressed to its sender, such as those of
+// File.rows(). They are log lines with the value shown_to=sender. The desk shows no other line.
+func (s *Server) deskWarnings(ctx context.Context, v *state.View, run *state.DeskRun) []string {
+	ctx, cancel := context.WithTimeout(ctx, deskWarningsTimeout)
+	defer cancel()
+	var warnings []string
+	for _, q := range s.warningQueries(ctx, v, run) {
+		q.Level, q.Grep = levelWarning, "shown_to=sender"
+		for more := true; more; {
+			page, err := s.Logs.Query(ctx, q)
+			if err != nil {
+				return append(warnings, unknownWarnings)
+			}
+			for _, e := range page.Entries {
+				if e.Template == nil || string(e.Values["shown_to"].Data) != `"sender"` || slices.Contains(warnings, *e.Template) {
+					continue
+				}
+				if len(warnings) == maxDeskWarnings {
+					return append(warnings, moreWarnings)
+				}
+				warnings = append(warnings, *e.Template)
+			}
+			q.After, more = page.Cursor, page.More
+		}
+	}
+	return warnings
+}
+
+// warningQueries selects the log of a run, and that of the steps whose cached results it uses: a
+// file that is sent again is not read again, but its warnings still apply.
+func (s *Server) warningQueries(ctx context.Context, v *state.View, run *state.DeskRun) []journal.Query {
+	queries := []journal.Query{{RunID: run.Run, Workspaces: []string{run.Workspace}}}
+	for e := range v.RunExecutions(run.Run, 0) {
+		if e.Result == nil || e.Result.Link == "" {
+			continue
+		}
+		if id, ok := state.ParseExecutionID(e.Result.Link); ok && id.Run != run.Run {
+			steps, err := s.stepsUnder(ctx, id.Run, decimal(id.Step))
+			if err != nil || len(steps) == 0 { // its history is gone; no steps would mean all of them
+				steps = journal.Steps{{id.Step, id.Step}}
+			}
+			if queries = append(queries, journal.Query{RunID: id.Run, Steps: steps}); len(queries) > maxReusedSteps {
+				break
+			}
+		}
+	}
+	return queries
+}
