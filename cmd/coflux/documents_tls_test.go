@@ -60,10 +60,13 @@ func serveIMAP(listener net.Listener) (commands string) {
 		switch {
 		case command == "CAPABILITY":
 			fmt.Fprint(conn, "* CAPABILITY IMAP4rev1\r\n")
+		case strings.HasPrefix(command, "EXAMINE"):
+			fmt.Fprint(conn, "* 1 EXISTS\r\n* OK [UIDVALIDITY 1] valid\r\n")
 		case strings.HasPrefix(command, "UID SEARCH"):
 			fmt.Fprint(conn, "* SEARCH 1\r\n")
 		case strings.HasPrefix(command, "UID FETCH"):
-			fmt.Fprintf(conn, "* 1 FETCH (UID 1 BODY[] {%d}\r\n%s)\r\n", len(mail), mail)
+			fmt.Fprintf(conn, "* 1 FETCH (UID 1 RFC822.SIZE 1 INTERNALDATE %q BODY[] {%d}\r\n%s)\r\n",
+				"05-Jan-2027 09:30:00 +0000", len(mail), mail)
 		}
 		fmt.Fprintf(conn, "%s OK done\r\n", tag)
 	}
@@ -77,13 +80,13 @@ import socket, sys
 connect = socket.create_connection
 socket.create_connection = lambda address, *args, **kwargs: connect(("127.0.0.1", int(sys.argv[2])))
 exec(sys.argv[1])
-print(list(attachments({})))
+print(book(inbox({})[0]))
 `
 
 func TestIMAPExampleVerifiesServer(t *testing.T) {
 	t.Parallel()
 	all := snippets(t)
-	i := slices.IndexFunc(all, func(s snippet) bool { return strings.Contains(s.code, "import imaplib") })
+	i := slices.IndexFunc(all, func(s snippet) bool { return strings.Contains(s.code, `new_mail("mail.example.com"`) })
 	if i < 0 {
 		t.Fatal("the documentation has no IMAP example")
 	}
@@ -95,8 +98,8 @@ func TestIMAPExampleVerifiesServer(t *testing.T) {
 		trusted, want string
 		login         bool
 	}{
-		"trusted":    {right, trustRight, "[{'name': 'invoice.pdf', 'content': b'content'}]", true},
-		"untrusted":  {right, trustWrong, "CERTIFICATE_VERIFY_FAILED", false},
+		"trusted":    {right, trustRight, "['invoice.pdf has 7 bytes']", true},
+		"untrusted":  {right, trustWrong, "is not trusted", false},
 		"wrong name": {wrong, trustWrong, "Hostname mismatch", false},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -48,6 +48,10 @@ if TYPE_CHECKING:
     from coflux._metrics import MetricScale as MetricScale
     from coflux._metrics import progress as progress
     from coflux._models import ModelSchema as ModelSchema
+    from coflux._new_mail import Mail as Mail
+    from coflux._new_mail import new_mail as new_mail
+    from coflux._new_rows import new_rows as new_rows
+    from coflux._skipped import Skipped as Skipped
     from coflux._prompt import Prompt as Prompt
     from coflux._streams import Stream as Stream
     from coflux._streams import StreamIterator as StreamIterator
@@ -87,6 +91,10 @@ else:
         "finished": "_triggers",
         "new_files": "_triggers",
         "trigger": "_triggers",
+        "Mail": "_new_mail",
+        "new_mail": "_new_mail",
+        "new_rows": "_new_rows",
+        "Skipped": "_skipped",
     }
 
     def __getattr__(name):
@@ -152,6 +160,10 @@ __all__ = [
     "asset",
     "scheduled_time",
     "new_files",
+    "new_mail",
+    "Mail",
+    "new_rows",
+    "Skipped",
     "finished",
     "trigger",
 ]

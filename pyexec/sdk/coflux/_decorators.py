@@ -220,8 +220,8 @@ def workflow(
     overlap: what happens if the run before is not over: "skip" this one (the default), "queue" it, "cancel" the one before, or "allow" both.
     catch_up: how old the latest missed start may be to be made up for after an outage, one hour if not given; "all" makes up for each.
     jitter: the longest time by which a start may be late, so that schedules do not all start in one second.
-    on: what starts the workflow when something happens: `new_files(...)`, `finished(...)`, or a function with `@trigger`. The first
-        parameter gets what is new.
+    on: what starts the workflow when something happens: `new_files(...)`, `new_mail(...)`, `new_rows(...)`, `finished(...)`, or a
+        function with `@trigger`. The first parameter gets what is new.
     late_after: how long after its planned time a run has to have started. If it has not, alerts for 'not-started' say so.
     deadline: how long after its planned time a run has to have finished. If it has not, alerts for 'not-finished' say so.
     on_failure: the workflow that is run when a run has failed for good: its name, or "module/name". Its argument is the notice that alerts send,

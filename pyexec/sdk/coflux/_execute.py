@@ -108,6 +108,8 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
         if assets or "coflux._files" in sys.modules:
             _context.enter(context)  # files are fetched while the arguments are read
         arguments = [deserialize(value) for value in given]
+        if target.on is not None and arguments and type(arguments[0]).__module__ == "coflux._skipped":
+            raise RuntimeError(arguments[0].reason)
         arguments = _handles.retype(target.fn, arguments)
         if arguments and params.get("outside"):
             from coflux import _conversion

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator, KeysView, Sequence, Set, ValuesV
 from itertools import islice
 
 from coflux import _codec, _context, _target, _triggers
+from coflux._skipped import Skipped
 
 TYPE_CHECKING = False
 
@@ -76,7 +77,9 @@ def _batches(things: list[Any], batch: int) -> Iterable[Any]:
     if not batch or not things:
         return things
     size = len(things) if batch == _triggers.ALL else batch
-    return (things[start : start + size] for start in range(0, len(things), size))
+    skipped = [thing for thing in things if isinstance(thing, Skipped)]  # each fails a run of its own
+    things = [thing for thing in things if not isinstance(thing, Skipped)]
+    return [*(things[start : start + size] for start in range(0, len(things), size)), *skipped]
 
 
 def _differs(state: object, before: object) -> bool:

@@ -155,7 +155,7 @@ def started_by(on: object, decorator: Decorator) -> Decorator:
     if isinstance(on, Target):
         raise TypeError(f"write on=finished({on.name}) to start when that has finished")
     if not isinstance(on, Source):
-        raise TypeError(f"on= takes new_files(...), finished(...) or a function with @trigger, not {on!r}")
+        raise TypeError(f"on= takes new_files(...), new_mail(...), new_rows(...), finished(...) or a function with @trigger, not {on!r}")
 
     def decorate(fn: Any) -> Any:
         target = decorator(fn)

@@ -21,7 +21,7 @@ SECTIONS = {
     "Streams": ["stream", "Stream", "StreamIterator"],
     "Checkpoints": ["Checkpoint", "flush"],
     "Schedules": ["scheduled_time"],
-    "Triggers": ["new_files", "trigger", "finished"],
+    "Triggers": ["new_files", "new_mail", "Mail", "new_rows", "trigger", "Skipped", "finished"],
     "Errors": [
         "ExecutionError", "ExecutionTerminated", "ExecutionCancelled", "ExecutionTimeout", "ExecutionAbandoned", "ExecutionCrashed",
         "StreamSuperseded", "InputDismissed",

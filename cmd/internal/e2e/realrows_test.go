@@ -1,0 +1,111 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// startPostgres starts a server from the directory of initdb, and returns its URL.
+func startPostgres(t *testing.T, initdb string) string {
+	t.Helper()
+	s := newRealServer(t)
+	s.run(initdb, "--no-sync", "--auth=trust", "--username=shop", "--encoding=UTF8", "--locale=C", "data")
+	programs, port := filepath.Dir(initdb), strconv.Itoa(s.port)
+	s.start(syscall.SIGQUIT, filepath.Join(programs, "postgres"), "-D", "data", "-F", "-h", "127.0.0.1", "-p", port, "-k", s.dir)
+	url := "postgresql://shop@127.0.0.1:" + port + "/postgres"
+	await(t, patience, func() string {
+		if out, err := exec.Command(filepath.Join(programs, "pg_isready"), "-d", url).CombinedOutput(); err != nil {
+			return string(out)
+		}
+		return ""
+	})
+	return url
+}
+
+func TestNewRowsWithPostgresDrivers(t *testing.T) {
+	t.Parallel()
+	url := startPostgres(t, realProgram(t, "initdb"))
+	runServerScript(t, "rows.py", "psycopg", url)
+	runServerScript(t, "rows.py", "psycopg2", url)
+}
+
+func TestNewRowsWithMariaDB(t *testing.T) {
+	t.Parallel()
+	install, mariadbd := realProgram(t, "mariadb-install-db"), realProgram(t, "mariadbd")
+	s := newRealServer(t)
+	data := "--datadir=" + filepath.Join(s.dir, "data")
+	s.run(install, "--no-defaults", data, "--auth-root-authentication-method=normal", "--skip-name-resolve")
+	s.start(syscall.SIGKILL, mariadbd, "--no-defaults", data, "--bind-address=127.0.0.1", "--port="+strconv.Itoa(s.port),
+		"--socket="+filepath.Join(s.dir, "socket"), "--skip-name-resolve", "--innodb-flush-log-at-trx-commit=0")
+	runServerScript(t, "rows.py", "pymysql", strconv.Itoa(s.port))
+}
+
+// The example of the documentation gives each order one run, while transactions commit out of order
+// and the node is killed.
+func TestNewRowsOnANode(t *testing.T) {
+	t.Parallel()
+	url, psql := startPostgres(t, realProgram(t, "initdb")), realProgram(t, "psql")
+	sql := func(statement string) {
+		t.Helper()
+		runProgram(t, "", psql, "-X", url, "-c", statement)
+	}
+	insert := func(customer string) string { return "insert into orders (customer) values ('" + customer + "');" }
+	sql(`create table orders (id serial primary key, customer text, total numeric default 1.10,
+		created_at timestamptz default now(), token uuid default gen_random_uuid(), scan bytea default 'abc');
+		create table events (id int primary key); insert into events select generate_series(2, 2501)`)
+
+	m := newMesh(t)
+	m.write("shop.py", strings.Replace(sourcesExample(t, "new_rows"), `"orders",`, `"orders", every=1,`, 1)+holdPolls+`
+hold(orders)
+
+@workflow(on=new_rows(connect, "events", every=1, batch=True, max_per_poll=1500, lookback=0, secrets="SHOP_DB"))
+def count(events: list[dict]):
+    return len(events)
+`)
+	n := m.add("--repo", "shop", "--python", driversPython(t))
+	m.ready()
+	if err := n.client.SetSecret(t.Context(), m.workspace, "SHOP_DB", url); err != nil {
+		t.Fatal(err)
+	}
+	runs := &runOutcomes{m: m}
+	runs.expect("count 1500", "count 1000")
+
+	late := exec.CommandContext(t.Context(), psql, "-X", "-v", "ON_ERROR_STOP=1", url)
+	session, err := late.StdinPipe()
+	if err == nil {
+		err = late.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	fmt.Fprintln(session, "begin;", insert("Late"))
+	await(t, patience, func() string {
+		if out, _ := exec.Command(psql, "-XAt", url, "-c", "select is_called from orders_id_seq").Output(); string(out) != "t\n" {
+			return "the open transaction has no id yet"
+		}
+		return ""
+	})
+	sql("begin;" + insert("Never") + "rollback;")
+	sql(insert("Ada"))
+	runs.expect(`confirm "thanks, Ada"`)
+
+	m.killDuringPoll(func() { sql(insert("Bo")) })
+	runs.expect(`confirm "thanks, Bo"`)
+	m.killBetweenPolls(func() {
+		_, _ = io.WriteString(session, "commit;\n")
+		session.Close()
+		if err := late.Wait(); err != nil {
+			t.Fatal(err)
+		}
+		sql(insert("Cy") + "update orders set total = 2; insert into events values (1), (2502)")
+	})
+	runs.expect(`confirm "thanks, Late"`, `confirm "thanks, Cy"`, "count 1", "count failed: .*1 row of events with id <= 1501 appeared.*")
+	runs.expectNoMore("shop/confirm")
+	n.said(`new_rows\(orders\)`, "triggers")
+}

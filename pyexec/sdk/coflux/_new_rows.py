@@ -1,0 +1,400 @@
+"""new_rows: a trigger for the rows of a table, through any DB-API connection.
+
+A database assigns ids and timestamps at the insert, and shows the row at the commit. A cursor alone
+therefore skips rows that commit late. So the state has three parts:
+
+* The window: all rows above `floor`. Each poll reads their keys and compares them with the digests
+  in the state. A row is new if it has no digest, wherever it sorts.
+* The floor. It moves up to a row once that row was found `lookback` ago: every lower id had been
+  assigned by then, so its transaction has ended or is longer than `lookback`.
+* The bands: row counts for some ranges below the floor. A count that grows reveals rows that came
+  too late. They cannot be identified anymore, but they are reported.
+"""
+
+from __future__ import annotations
+
+import datetime
+import decimal
+import hashlib
+import math
+import re
+import struct
+import sys
+import time
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import closing
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from coflux._logs import log_warning
+from coflux._options import milliseconds, names
+from coflux._skipped import Skipped
+from coflux._triggers import Trigger, trigger
+
+if TYPE_CHECKING:
+    from coflux._options import Duration, Names, Tags
+
+# The window has at least MIN_WINDOW rows however old they are, and about MAX_WINDOW at most.
+MIN_WINDOW, MAX_WINDOW = 1_000, 100_000
+
+# The rows below the window are counted in up to MAX_BANDS ranges of about BAND_ROWS each.
+MAX_BANDS, BAND_ROWS = 4, 25_000
+
+# SQLite before 3.32 allows 999 parameters in a statement, and Oracle 1,000 items in a list.
+_MAX_PARAMETERS = 500
+
+_PLACEHOLDERS = {"qmark": "?", "format": "%s", "pyformat": "%s", "numeric": ":{}", "named": ":p{}"}
+
+# The drivers of SQL Server, Oracle and Db2, which have FETCH instead of LIMIT.
+_FETCH_DRIVERS = ("pyodbc", "pymssql", "mssql_python", "oracledb", "cx_Oracle", "ibm_db_dbi")
+
+_NAME = r'(?:[\w$]+|"[^"]+"|`[^`]+`|\[[^\]]+\])'
+_TABLE = rf"{_NAME}(?:\.{_NAME})*"
+
+
+def new_rows(
+    connect: Callable[[], Any],
+    source: str,
+    *,
+    order_by: str = "id",
+    key: Names = (),
+    lookback: Duration = "1h",
+    max_per_poll: int = 10_000,
+    every: Duration = "1m",
+    timeout: Duration = "5m",
+    batch: bool | int = False,
+    existing: bool = True,
+    requires: Tags | None = None,
+    secrets: Names = (),
+) -> Trigger:
+    """Starts a workflow for each new row of a table: `@workflow(on=new_rows(connect, "orders"))`.
+
+    The first parameter of the workflow gets the row as a dict. Rows are found even if their
+    transactions commit out of order, within `lookback` and 100,000 later rows.
+
+    connect: a function that returns a new DB-API connection. Each poll calls it, only reads, and
+        closes the connection.
+    source: the name of a table or view, or a `SELECT` without parameters, `ORDER BY` and `LIMIT`.
+    order_by: an indexed column that grows with each insert: a number or a timestamp.
+    key: further columns that identify a row, if `order_by` alone does not. They must not change.
+    lookback: how long a transaction may take from the insert to the commit.
+    max_per_poll: the max number of rows that one poll delivers. The next polls deliver the rest.
+    every: the polling interval.
+    timeout: the time after which a poll fails.
+    batch: True gives one run a list of all rows of a poll, and a number limits the list's length.
+    existing: whether the rows that are there at the first poll get runs, too.
+    requires: tags of the nodes that can reach the database; by default, those of the workflow.
+    secrets: names of secrets that `connect` finds in os.environ.
+    """
+    if not callable(connect) or hasattr(connect, "cursor"):
+        raise TypeError("new_rows() takes a function that connects, such as lambda: sqlite3.connect(path)")
+    query = source.strip().rstrip(";").rstrip() if isinstance(source, str) else ""
+    if not re.fullmatch(_TABLE, query) and not re.search(r"\bselect\b", query, re.IGNORECASE):
+        raise ValueError(f"source is the name of a table or a SELECT statement, not {source!r}")
+    for column in (order_by, *names(key)):
+        if not isinstance(column, str) or not re.fullmatch(_NAME, column):
+            raise ValueError(f"order_by and key take plain column names, not {column!r}")
+    if not isinstance(max_per_poll, int) or not 1 <= max_per_poll <= 50_000:
+        raise ValueError(f"max_per_poll is a number from 1 to 50,000, not {max_per_poll!r}")
+    spec = _Spec(query, order_by, names(key), milliseconds("lookback", lookback) / 1000, max_per_poll, existing)
+
+    def poll(state: dict[str, Any]) -> list[Any]:
+        with closing(connect()) as connection, closing(connection.cursor()) as cursor:
+            return _poll(spec, _Table(cursor, spec), state)
+
+    poll.__name__ = f"new_rows({spec.table})"
+    return trigger(poll, every=every, timeout=timeout, batch=batch, requires=requires, secrets=secrets)
+
+
+class _Spec(NamedTuple):
+    source: str
+    order_by: str
+    key: tuple[str, ...]
+    lookback: float
+    max_per_poll: int
+    existing: bool
+
+    @property
+    def table(self) -> str:
+        """The table's name. For a query, it is the first one that the query reads from."""
+        if re.fullmatch(_TABLE, self.source):
+            return self.source
+        # Comments and strings are no SQL, and the FROM in extract(year from day) names no table.
+        text = re.sub(r"(?is)--[^\n]*|/\*.*?\*/|'[^']*'|\b(extract|substring|trim)\s*\([^()]*\)", " ", self.source)
+        found = re.search(rf"\bfrom\s+({_TABLE})", text, re.IGNORECASE)
+        return found[1] if found else "query"
+
+    @property
+    def columns(self) -> list[str]:
+        """The columns that identify a row."""
+        return list(dict.fromkeys([self.order_by, *self.key]))
+
+
+class _Entry(NamedTuple):
+    """What the state knows about a row of the window that was delivered."""
+
+    content: bytes  # a digest of all its columns at that time
+    since: int  # when it was found, or when it was first missing
+    missing: bool = False
+
+
+_PACKED = struct.Struct(">8s4sI?")  # the digest of a row's key, and its _Entry
+
+
+def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
+    """Returns the new rows. It changes the state only after the last query has succeeded."""
+    _check_state(spec, state)
+    table.check_id_reuse()
+    if state and "window" not in state:  # a hand-written trigger that kept the last id
+        floor = top = state["last"]
+    else:
+        floor, top = state.get("floor"), state.get("top")
+    entries = {row[0]: _Entry(*row[1:]) for row in _PACKED.iter_unpack(state.get("window", b""))}
+    bands: list[list[Any]] = [list(band) for band in state.get("bands", ())]
+    expired = time.time() - spec.lookback  # read before the keys, and `now` after them
+    skip = not state and not spec.existing
+    if skip:
+        keys = table.keys(None, MIN_WINDOW + BAND_ROWS, descending=True)[::-1]
+        if len(keys) == MIN_WINDOW + BAND_ROWS:
+            floor = keys[0][0]
+            keys = [key for key in keys if key[0] != floor]
+        complete = True
+    else:
+        limit = len(entries) + spec.max_per_poll
+        keys = table.keys(floor, limit)
+        complete = len(keys) < limit or top is None or keys[-1][0] > top
+    now = math.ceil(time.time())
+    window = _by_digest(spec, keys)
+
+    if complete:
+        _note_missing(entries, window, now, expired)
+    unknown = [digest for digest in window if digest not in entries or entries[digest].missing]
+    if skip:
+        entries.update(dict.fromkeys(unknown, _Entry(b"", 0)))
+    wanted = unknown[-MIN_WINDOW:] if skip else unknown[: spec.max_per_poll]
+    rows = table.rows({digest: window[digest] for digest in wanted})
+    found: list[Any] = []
+    for digest, row in rows.items():
+        content = _digest(row.values())[:4]
+        # A row that returns unchanged was hidden by a reload or a lagging replica. With other
+        # content, it is another row with a reused id.
+        if not skip and (digest not in entries or entries[digest].content != content):
+            found.append(row)
+        entries[digest] = _Entry(content, now)
+        top = window[digest][0] if top is None else max(top, window[digest][0])
+
+    found += _recount(spec, table, bands)
+    lowest = bands[0][0] if bands else floor
+    if not window and lowest is not None:  # the ids may have restarted below all bands
+        bands.insert(0, [None, lowest, table.count(None, lowest)])
+    for value, count in _retire(entries, window, expired):
+        if not bands or bands[-1][2] >= BAND_ROWS:
+            bands = [*bands[1 - MAX_BANDS :], [floor, value, 0]]
+        floor = bands[-1][1] = value
+        bands[-1][2] += count
+
+    if state.get("source", spec.source) != spec.source:
+        log_warning("the query has changed: recent rows that match only now get runs, and older ones do not")
+    packed = b"".join(_PACKED.pack(digest, *entry) for digest, entry in entries.items())
+    state.clear()
+    state.update(reads=_describe(spec), source=spec.source, floor=floor, top=top, window=packed, bands=bands)
+    return found
+
+
+def _describe(spec: _Spec) -> str:
+    return re.sub(r'["`\[\]]', "", f"{spec.table} by {', '.join(spec.columns)}").lower()
+
+
+def _check_state(spec: _Spec, state: dict[str, Any]) -> None:
+    """Refuses a state whose position means nothing in this table."""
+    if not state or state.get("reads") == _describe(spec) or list(state) == ["last"]:
+        return
+    before = f"was reading {state['reads']}" if "reads" in state else "has the state of another function"
+    raise ValueError(
+        f"this trigger {before}, and cannot continue with {_describe(spec)}. Undo the change, or start over with "
+        f"'coflux triggers forget', after which the existing rows get {'runs' if spec.existing else 'no runs'}"
+    )
+
+
+def _by_digest(spec: _Spec, keys: list[tuple[Any, ...]]) -> dict[bytes, tuple[Any, ...]]:
+    """Returns the keys by their digests, in order, and refuses keys that cannot be tracked."""
+    window = {}
+    for key in keys:
+        value, digest = key[0], _digest(key)
+        is_timestamp = isinstance(value, str) and re.match(r"\d{4}-\d\d-\d\d", value)
+        if not is_timestamp and not isinstance(value, (int, float, decimal.Decimal, datetime.date)):
+            raise TypeError(
+                f"order_by needs a number or a timestamp that grows with each insert, and {spec.order_by} is {value!r}. "
+                f'Write, for example, order_by="created_at", key="{spec.order_by}"'
+            )
+        if digest in window:
+            raise ValueError(
+                f"several rows of {spec.table} have {', '.join(spec.columns)} = {', '.join(map(str, key))}. "
+                'Name columns that tell them apart, such as key="id"'
+            )
+        window[digest] = key
+    for value, count in Counter(key[0] for key in keys).most_common(1):
+        if count > MAX_WINDOW:
+            raise ValueError(
+                f"more than {MAX_WINDOW:,} rows of {spec.table} have {spec.order_by} = {value}, which is too many to track. "
+                "Order by another column, or leave them out with a WHERE clause"
+            )
+    return window
+
+
+def _note_missing(entries: dict[bytes, _Entry], window: Mapping[bytes, object], now: int, expired: float) -> None:
+    """Marks the entries whose rows are gone, and drops them after the lookback."""
+    missing = [digest for digest in entries if digest not in window]
+    for index, digest in enumerate(missing):
+        entry = entries[digest]
+        if entry.missing and entry.since <= expired or index < len(missing) - MAX_WINDOW:
+            del entries[digest]
+        elif not entry.missing:
+            entries[digest] = _Entry(entry.content, now, missing=True)
+
+
+def _retire(entries: dict[bytes, _Entry], window: dict[bytes, tuple[Any, ...]], expired: float) -> list[tuple[Any, int]]:
+    """Drops the lowest entries that need no more tracking. Returns their values, with row counts."""
+    digests, values = list(window), [key[0] for key in window.values()]
+    tracked = sum(not entry.missing for entry in entries.values())
+    end = 0
+    for index, digest in enumerate(digests[:-MIN_WINDOW]):
+        entry = entries.get(digest)
+        if entry is None or entry.missing or tracked - end <= MIN_WINDOW:
+            break
+        if entry.since > expired and tracked - end <= MAX_WINDOW:
+            break
+        if values[index] != values[index + 1]:  # the floor cannot separate equal values
+            end = index + 1
+    for digest in digests[:end]:
+        del entries[digest]
+    return list(Counter(values[:end]).items())
+
+
+def _recount(spec: _Spec, table: _Table, bands: list[list[Any]]) -> list[Skipped]:
+    """Updates the counts of the bands, and reports those that have grown."""
+    reports = []
+    for band in bands:
+        low, high, before = band
+        band[2] = table.count(low, high)
+        if (late := band[2] - before) > 0:
+            where = f"{spec.order_by} <= {high}" if low is None else f"{low} < {spec.order_by} <= {high}"
+            reports.append(Skipped(
+                f"{late} {'row' if late == 1 else 'rows'} of {spec.table} with {where} appeared after the trigger had moved past "
+                "that range, and got no run. Start the workflow for them by hand. If their transaction was slow, raise lookback=. "
+                "If the ids have restarted, run 'coflux triggers forget'"
+            ))  # fmt: skip
+    return reports
+
+
+def _digest(values: Iterable[Any]) -> bytes:
+    """Hashes values independently of the session's time zone and the driver's types."""
+    texts = []
+    for value in values:
+        if isinstance(value, datetime.datetime) and value.tzinfo:
+            value = value.timestamp()
+        texts.append(bytes(value).hex() if isinstance(value, (bytes, bytearray, memoryview)) else str(value))
+    return hashlib.sha256(ascii(texts).encode()).digest()[:8]
+
+
+class _Table:
+    """Queries the source in the dialect of its driver."""
+
+    def __init__(self, cursor: Any, spec: _Spec) -> None:
+        self._cursor, self._spec = cursor, spec
+        self._driver, self._paramstyle = _driver(cursor)
+        # The line break ends a comment in the last line of the query.
+        self._from = f"FROM {spec.source} q" if spec.source == spec.table else f"FROM ({spec.source}\n) q"
+        self._order_by = f"q.{spec.order_by}"
+        self._key = ", ".join(f"q.{column} AS coflux_key_{index}" for index, column in enumerate(spec.columns))
+
+    def keys(self, above: Any, limit: int, descending: bool = False) -> list[tuple[Any, ...]]:
+        """Returns the keys of the first rows above a value, in order."""
+        self._scanned = above, limit, descending
+        where, values = self._range(above, None)
+        order = ", ".join(f"q.{column}{' DESC' if descending else ''}" for column in self._spec.columns)
+        first = f"OFFSET 0 ROWS FETCH NEXT {limit} ROWS ONLY" if self._driver in _FETCH_DRIVERS else f"LIMIT {limit}"
+        return self._select(self._key, f"{where} ORDER BY {order} {first}", values)
+
+    def count(self, above: Any, up_to: Any) -> int:
+        return int(self._select("count(*)", *self._range(above, up_to))[0][0])
+
+    def rows(self, keys: dict[bytes, tuple[Any, ...]]) -> dict[bytes, dict[str, Any]]:
+        """Returns the rows with these keys in the same order, except for those deleted meanwhile."""
+        width, found = len(self._spec.columns), {}
+        values = list(dict.fromkeys(key[0] for key in keys.values()))
+        for start in range(0, len(values), _MAX_PARAMETERS):
+            chunk = values[start : start + _MAX_PARAMETERS]
+            placeholders = ", ".join("\0" * len(chunk))
+            rows = self._select(f"{self._key}, q.*", f"{self._order_by} IN ({placeholders})", chunk)
+            columns = [column[0] for column in self._cursor.description][width:]
+            if len(set(columns)) < len(columns):
+                raise ValueError(f"the query has several columns with the same name: {', '.join(columns)}. Rename them with AS")
+            for row in rows:
+                if (digest := _digest(row[:width])) in keys:
+                    cells = (bytes(cell) if isinstance(cell, memoryview) else cell for cell in row[width:])
+                    found[digest] = dict(zip(columns, cells))
+        if lost := [digest for digest in keys if digest not in found]:
+            self._check_deleted(lost)
+        return {digest: found[digest] for digest in keys if digest in found}
+
+    def _check_deleted(self, lost: list[bytes]) -> None:
+        """Refuses a column whose values change on the way back, such as MySQL's FLOAT."""
+        again = {_digest(key): key for key in self.keys(*self._scanned)}
+        for digest in lost:
+            if digest in again:
+                raise ValueError(
+                    f"the row with {self._spec.order_by} = {again[digest][0]!r} cannot be selected by that value, "
+                    "probably because the driver rounds or reformats it. Order by another column"
+                )
+
+    def check_id_reuse(self) -> None:
+        """Refuses a SQLite id that can stand for one row in this poll and another in the next."""
+        spec = self._spec
+        if self._driver != "sqlite3" or spec.key:
+            return
+        table, column = (name.rpartition(".")[2].strip('"`[]').lower() for name in (spec.table, spec.order_by))
+        definitions = self._run("SELECT sql FROM sqlite_master WHERE type = 'table' AND lower(name) = ?", [table])
+        if not definitions or "autoincrement" in definitions[0][0].lower():
+            return
+        primary = self._run("SELECT lower(name), lower(type) FROM pragma_table_info(?) WHERE pk", [table])
+        if column in ("rowid", "oid", "_rowid_") or primary == [(column, "integer")]:
+            raise ValueError(
+                f"{spec.table} has no AUTOINCREMENT, so SQLite gives the {column} of a deleted last row to the next row. "
+                'Name a column that tells the two apart and never changes, such as key="created_at". '
+                f'If rows are never deleted, write key="{spec.order_by}"'
+            )
+
+    def _range(self, above: Any, up_to: Any) -> tuple[str, list[Any]]:
+        bounds = {operator: value for operator, value in ((">", above), ("<=", up_to)) if value is not None}
+        conditions = " AND ".join(f"{self._order_by} {operator} \0" for operator in bounds)
+        return conditions or f"{self._order_by} IS NOT NULL", list(bounds.values())
+
+    def _select(self, columns: str, where: str, values: Sequence[Any]) -> list[tuple[Any, ...]]:
+        """Runs a query in whose condition a NUL character stands for each value."""
+        sql, placeholder = f"SELECT {columns} {self._from} WHERE {where}", _PLACEHOLDERS[self._paramstyle]
+        if values and placeholder == "%s":
+            sql = sql.replace("%", "%%")
+        first, *parts = sql.split("\0")
+        sql = first + "".join(placeholder.format(number) + part for number, part in enumerate(parts, 1))
+        named = {f"p{number}": value for number, value in enumerate(values, 1)}
+        return self._run(sql, named if self._paramstyle == "named" else tuple(values))
+
+    def _run(self, sql: str, parameters: Any) -> list[tuple[Any, ...]]:
+        if parameters:
+            self._cursor.execute(sql, parameters)
+        else:
+            self._cursor.execute(sql)
+        return [tuple(row.values() if isinstance(row, Mapping) else row) for row in self._cursor.fetchall()]
+
+
+def _driver(cursor: object) -> tuple[str, str]:
+    """Returns the top-level package and the paramstyle of the driver that a cursor belongs to."""
+    for base in type(cursor).__mro__:
+        module = base.__module__
+        while module:
+            paramstyle = getattr(sys.modules.get(module), "paramstyle", None)
+            if paramstyle in _PLACEHOLDERS:
+                return module.partition(".")[0], paramstyle
+            module = module.rpartition(".")[0]
+    raise TypeError(f"connect has to return a DB-API connection, but the module of {type(cursor)} has no paramstyle")

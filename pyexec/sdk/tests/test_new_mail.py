@@ -1,0 +1,314 @@
+"""new_mail without a server. cmd/internal/e2e tests the protocol against Dovecot."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import copy
+import datetime
+import os
+import random
+import re
+import unittest
+from typing import Any
+from unittest import mock
+
+from coflux import File, Mail, Skipped, _imap, _looks, _mime, new_mail, workflow
+
+PDF = b"%PDF-1.4 " + b"x" * 91
+RECEIVED = datetime.datetime(2027, 1, 5, 9, 30, tzinfo=datetime.timezone.utc)
+TEXT = "Content-Type: text/plain\n\nhi"
+
+
+def file(parameters: str = '; filename="a.pdf"', kind: str = "application/pdf", disposition: str = "attachment", more: str = "") -> str:
+    headers = f"Content-Type: {kind}\nContent-Transfer-Encoding: base64\nContent-Disposition: {disposition}{parameters}\n{more}"
+    return f"{headers}\n{base64.encodebytes(PDF).decode()}"
+
+
+def multipart(subtype: str, *parts: str) -> str:
+    boundary = f"b{sum(map(len, parts))}x"
+    body = "".join(f"--{boundary}\n{part}\n" for part in parts)
+    return f"Content-Type: multipart/{subtype}; boundary={boundary}\n\n{body}--{boundary}--\n"
+
+
+def wire(text: str) -> bytes:
+    return text.replace("\n", "\r\n").encode("utf-8", "surrogateescape")
+
+
+def parse(text: str) -> Mail:
+    return _mime.parse(wire(text), RECEIVED)
+
+
+class Parsing(unittest.TestCase):
+    def test_each_layout_gives_its_pdf(self) -> None:
+        plain = multipart("mixed", TEXT, file())
+        logo = file('; filename="logo.png"', "image/png", more="Content-ID: <logo@x>\n")
+        signature = multipart("related", 'Content-Type: text/html\n\n<img src="cid:logo%40x">', logo)
+        for layout, text in {
+            "plain": plain,
+            "Apple Mail": multipart("alternative", TEXT, multipart("mixed", "Content-Type: text/html\n\n<p>", file(disposition="inline"))),
+            "bare PDF": file(),
+            "forwarded": multipart("mixed", TEXT, "Content-Type: message/rfc822\n\n" + plain),
+            "forwarded in base64": multipart(
+                "mixed", TEXT, "Content-Type: message/rfc822\nContent-Transfer-Encoding: base64\n\n" + base64.encodebytes(wire(plain)).decode()
+            ),
+            "S/MIME": multipart("signed", plain, file('; filename="smime.p7s"', "application/pkcs7-signature")),
+            "PGP": multipart("signed", plain, file('; filename="signature.asc"', "application/pgp-signature")),
+            "resource fork": multipart("appledouble", file(kind="application/applefile"), file()),
+            "logo": multipart("mixed", signature, file()),
+            "forwarded logo": multipart("mixed", "Content-Type: message/rfc822\n\n" + multipart("mixed", signature, file())),
+            "sloppy encoding header": file().replace(": base64", ": Base64 "),
+        }.items():
+            with self.subTest(layout):
+                mail = parse(text)
+                self.assertEqual([(type(each), each.name, each.read_bytes()) for each in mail.attachments], [(File, "a.pdf", PDF)])
+                self.assertEqual([each.name for each in mail.inline_images], ["logo.png"] if "logo" in layout else [])
+                self.assertEqual(mail.eml and mail.eml.read_bytes(), wire(text))
+
+    def test_a_photo_that_the_html_does_not_display_is_an_attachment(self) -> None:
+        mail = parse(multipart("mixed", TEXT, file('; filename="receipt.jpg"', "image/jpeg", "inline", "Content-ID: <1@x>\n")))
+        self.assertEqual([each.name for each in mail.attachments], ["receipt.jpg"])
+
+    def test_file_names(self) -> None:
+        names = {
+            "; filename*=utf-8''M%C3%A4rz.pdf": "März.pdf",
+            "; filename*0*=utf-8''%E8%AB%8B;\n filename*1*=%E6%B1%82.pdf": "請求.pdf",
+            '; filename="=?iso-8859-1?q?Gr=FC=DFe?=\n =?utf-8?b?LnBkZg==?="': "Grüße.pdf",
+            '; filename="Łódź.pdf"': "Łódź.pdf",
+            '; filename="caf\udce9.pdf"': "caf\ufffd.pdf",
+            "": "attachment.pdf",
+            '; filename=".."': "attachment (2).pdf",
+            '; filename="a.pdf"': "a.pdf",
+            '; filename="A.pdf"': "A (2).pdf",
+            '; filename="../../up/a.pdf"': "a (3).pdf",
+            r'; filename="C:\\Users\\b.pdf"': "b.pdf",
+            '; filename="--force.pdf"': "force.pdf",
+            '; filename=".profile"': "profile.pdf",
+            "; filename*=utf-8''c%00%0A%E2%80%AE.pdf": "c.pdf",
+            f'; filename="{"ä" * 300}.pdf"': "ä" * 100 + ".pdf",
+        }
+        mail = parse(multipart("mixed", *map(file, names)))
+        self.assertEqual([each.name for each in mail.attachments], list(names.values()))
+
+    def test_headers_and_bodies(self) -> None:
+        headers = "From: =?utf-8?q?J=C3=BCrgen?= <j@example.com>\nTo: a@example.com, B <b@example.com>\nSubject: Größe\n =?utf-8?q?=E2=82=AC?=\n"
+        body = multipart("alternative", "Content-Type: text/plain; charset=iso-8859-1\n\n\udce4\nb", "Content-Type: text/html; charset=unknown\n\n<p>")
+        mail = parse(f"{headers}Date: Mon, 4 Jan 2027 08:00:00 +0100\nMessage-ID: <1@x>\n{body}")
+        self.assertEqual((mail.sender, mail.sender_name, mail.to), ("j@example.com", "Jürgen", ["a@example.com", "b@example.com"]))
+        self.assertEqual((mail.subject, mail.date.isoformat(), mail.message_id), ("Größe €", "2027-01-04T08:00:00+01:00", "<1@x>"))
+        self.assertEqual((mail.text, mail.html, mail.attachments), ("ä\nb", "<p>", []))
+
+    def test_malformed_headers_do_not_cost_the_attachment(self) -> None:
+        for header in ('From: "', "From: a@", "To: :;@[", "Message-ID: <", "Message-ID: <[", "Date: never", "Date: 1 Jan 99999 0:0", "Subject: =?utf-7?q?+2AA-?="):
+            with self.subTest(header):
+                mail = parse(f"{header}\n{file()}")
+                self.assertEqual((len(mail.attachments), mail.date), (1, RECEIVED))
+                (mail.subject + mail.sender + mail.message_id).encode()
+                _mime.describe(wire(header))
+
+    def test_what_would_be_garbled_is_refused(self) -> None:
+        for text, sentence in [
+            (multipart("mixed", TEXT, file())[:-40], "cut off"),
+            (file() + "*", "not valid base64"),
+            ("Content-Type: multipart/mixed\n\nx", "no boundary"),
+            ("Content-Type: multipart/mixed; boundary=b\n\nx", "no parts"),
+            (file('; filename="smime.p7m"', "application/pkcs7-mime"), "encrypted"),
+            (multipart("encrypted", TEXT), "encrypted"),
+            (multipart("mixed", *[file()] * 4), "more than 3 attachments"),
+            (multipart("mixed", *[TEXT] * 10), "more than 9 parts"),
+        ]:
+            with self.subTest(sentence), mock.patch.multiple(_mime, MAX_FILES=3, MAX_PARTS=9), self.assertRaisesRegex(ValueError, sentence):
+                parse(text)
+        with mock.patch.object(_mime, "MAX_SECONDS", -1), self.assertRaisesRegex(ValueError, "too long to parse"):
+            parse(TEXT)
+
+    def test_files_are_removed_with_the_mail(self) -> None:
+        mail = parse(file())
+        path = str(mail.attachments[0].parent)
+        del mail
+        self.assertFalse(os.path.exists(path))
+
+
+class Server:
+    """Answers as an imaplib connection does."""
+
+    def __init__(self) -> None:
+        self.validity, self.next_uid = 1, 1
+        self.mails: dict[int, bytes] = {}
+        self.damaged: set[int] = set()
+
+    def add(self, subject: str, day: int = 1, body: str = TEXT, message_id: bool = True) -> None:
+        headers = f"Subject: {subject}\nDate: {day} Jan 2020 10:00 +0000\n" + (f"Message-ID: <{subject}@x>\n" if message_id else "")
+        self.mails[self.next_uid] = wire(headers + body)
+        self.next_uid += 1
+
+    def renumber(self) -> None:
+        self.validity += 1
+        self.mails = dict(enumerate(reversed(self.mails.values()), 1))
+        self.next_uid = len(self.mails) + 1
+
+    def select(self, name: str, readonly: bool) -> Any:
+        return "OK", [b"%d" % len(self.mails)]
+
+    def response(self, code: str) -> Any:
+        return code, [b"%d" % self.validity]
+
+    def uid(self, command: str, which: str, items: str = "") -> Any:
+        uids = sorted(self.mails)
+        if command == "SEARCH":
+            end, first = re.match(r"(?:1:(\d+) )?UID (\d+)?", which).groups()  # type: ignore[union-attr]
+            found = [uid for uid in uids[: int(end or len(uids))] if uid == uids[-1] or first and uid >= int(first)]
+            return "OK", [" ".join(map(str, found)).encode()]
+        data: list[Any] = [b"1 (FLAGS (\\Seen))"]
+        for uid in map(int, which.split(",")):
+            if uid in self.damaged:
+                return "NO", [b"read error"]
+            raw = self.mails[uid]
+            literal = raw.partition(b"Content-Type")[0] if "HEADER" in items else raw
+            data += [(b"1 (RFC822.SIZE %d BODY[] {%d}" % (len(raw), len(literal)), literal), b' UID %d INTERNALDATE " 5-Jan-2027 09:30:00 +0000")' % uid]
+        return "OK", data
+
+
+class Polling(unittest.TestCase):
+    def setUp(self) -> None:
+        self.server = Server()
+        self.state: dict[str, Any] = {}
+        self.warning = mock.Mock()
+        self.patch(_connect=lambda account: contextlib.nullcontext(self.server), log_warning=self.warning)
+
+    def patch(self, **values: Any) -> None:
+        patcher = mock.patch.multiple(_imap, **values)
+        patcher.start()
+        self.addCleanup(patcher.stop)
+
+    def poll(self, **options: Any) -> list[str]:
+        found = new_mail("localhost", "invoices", password_secret="MAIL_PASSWORD", **options)(self.state)
+        return [each.reason if isinstance(each, Skipped) else each.subject for each in found]
+
+    def test_new_uids_neither_lose_nor_repeat_mails(self) -> None:
+        for existing in (True, False):
+            self.server, self.state = Server(), {}
+            self.server.add("old")
+            self.assertEqual(self.poll(existing=existing), ["old"] if existing else [])
+            self.server.add("scan", body=file(), message_id=False)
+            self.assertEqual(self.poll(existing=existing), ["scan"])
+            self.server.add("scan", body=file().replace("a.pdf", "b.pdf"), message_id=False)
+            self.server.add("new")
+            self.server.renumber()
+            self.assertEqual([self.poll(existing=existing), self.poll(existing=existing)], [["new", "scan"], []])
+
+    def test_a_mail_that_is_moved_back_gets_another_run(self) -> None:
+        self.server.add("a")
+        self.poll()
+        self.server.mails = {2: self.server.mails[1]}
+        self.assertEqual(self.poll(), ["a"])
+
+    def test_mails_beyond_the_fingerprints_are_reported(self) -> None:
+        self.patch(MAX_REMEMBERED=2)
+        for day in range(1, 6):
+            self.server.add(f"m{day}", day)
+        self.poll()
+        self.server.add("m6", 6)
+        self.server.renumber()
+        new, report = self.poll()
+        self.assertEqual(new, "m6")
+        self.assertIn("3 of them, dated 2020-01-03 10:00 UTC or earlier", report)
+
+    def test_another_folder_does_not_replay_what_existing_excludes(self) -> None:
+        self.poll(existing=False)
+        self.server.add("old")
+        self.assertIn("1 of them", self.poll(existing=False, folder="Archive")[0])
+
+    def test_bad_mails_are_reported_and_block_nothing(self) -> None:
+        self.server.add("huge", body=TEXT * 100)
+        self.server.add("broken", body=file() + "*")
+        self.server.add("damaged")
+        self.server.add("good")
+        self.server.damaged = {3}
+        huge, broken, damaged, good = [each for _ in range(6) for each in self.poll(max_size=1000)]
+        self.assertRegex(huge, "'huge' .*UID 1 in INBOX.* max_size is 1,000")
+        self.assertRegex(broken, "'broken' .* not valid base64")
+        self.assertRegex(damaged, "UID 3 in INBOX cannot be downloaded: .*read error")
+        self.assertEqual(good, "good")
+        self.assertEqual(list(_looks._batches([1, Skipped("x"), 2], -1)), [[1, 2], Skipped("x")])
+
+    def test_a_full_disk_fails_the_poll_and_not_the_mail(self) -> None:
+        self.server.add("a")
+        with mock.patch.object(_mime, "_write", side_effect=OSError("no space")), self.assertRaisesRegex(RuntimeError, "no space"):
+            self.poll()
+        self.assertEqual(self.poll(), ["a"])
+
+    def test_a_backlog_comes_in_pages(self) -> None:
+        for limit in ({"MAX_FILES": 2}, {"MAX_BYTES": 150}, {"SEARCH_PAGE": 2}):
+            self.server, self.state = Server(), {}
+            for subject in "abcde":
+                self.server.add(subject)
+            with self.subTest(limit), mock.patch.multiple(_imap, **limit):
+                self.assertEqual([self.poll() for _ in range(4)], [["a", "b"], ["c", "d"], ["e"], []])
+
+    def test_it_continues_after_a_hand_written_trigger(self) -> None:
+        self.server.add("a")
+        self.server.add("b")
+        self.state = {"uid": 1}
+        self.assertEqual(self.poll(), ["b"])
+
+    def test_random_histories(self) -> None:
+        """Each mail gets one run under crashes, errors, deletions and slow migrations."""
+        self.patch(MAX_FILES=3, SEARCH_PAGE=4, _FETCH_PAGE=3)
+        parser = mock.patch.object(_mime, "parse", lambda raw, received: Mail(subject=raw.split()[1].decode()))
+        for seed in range(20):
+            with self.subTest(seed=seed), parser:
+                self.check_history(random.Random(seed))
+
+    def check_history(self, rng: random.Random) -> None:
+        server = self.server = Server()
+        self.state = {}
+        sent, found = [], []
+        migrating: list[bytes] = []
+        for step in range(80):
+            action = rng.random() if step < 40 else 1
+            if action < 0.5:
+                sent.append(f"m{step}")
+                server.add(sent[-1], message_id=rng.random() < 0.7)
+            elif action < 0.6:
+                migrating += server.mails.values()
+                server.mails = {}
+                server.renumber()
+            elif action < 0.7:
+                server.mails = {uid: raw for uid, raw in server.mails.items() if raw.split()[1].decode() not in found[-2:]}
+            for _ in range(min(len(migrating), 2)):
+                server.mails[server.next_uid] = migrating.pop(rng.randrange(len(migrating)))
+                server.next_uid += 1
+            server.damaged = set(server.mails) if step % 3 == 0 and not self.state.get("failed") else set()
+            before = copy.deepcopy(self.state)
+            result = self.poll()
+            if rng.random() < 0.1 and step < 40:  # the node dies before the poll is committed
+                self.state = before
+            else:
+                found += result
+        self.assertEqual(sorted(found), sorted(sent))
+
+
+class Declaring(unittest.TestCase):
+    def test_the_password_is_among_the_secrets(self) -> None:
+        def book(mail: Mail) -> None: ...
+
+        declared = workflow(on=new_mail("localhost", "invoices", password_secret="MAIL_PASSWORD"))(book).definition["trigger"]
+        self.assertEqual((declared["what"], declared["secrets"]), (["new_mail(invoices, INBOX)"], ["MAIL_PASSWORD"]))
+
+    def test_folder_names(self) -> None:
+        self.assertEqual(_imap.encode_folder("Entwu\u0308rfe/R&D/日本語"), "Entw&APw-rfe/R&-D/&ZeVnLIqe-")
+
+    def test_mistakes_get_a_sentence(self) -> None:
+        for host, options, sentence in [
+            ("localhost:993", {}, "port="),
+            ("localhost", {"password_secret": None}, "either password_secret"),
+            ("localhost", {"password_secret": "hunter 2"}, "not the password$"),
+            ("localhost", {"ca_file": "ca.pem"}, r"Path\(__file__\)"),
+            ("localhost", {"folder": "a\r\nb"}, "control characters"),
+            ("localhost", {"max_size": "50M"}, "number of bytes"),
+        ]:
+            with self.subTest(sentence), self.assertRaisesRegex((TypeError, ValueError), sentence):
+                new_mail(host, "invoices", **{"password_secret": "MAIL_PASSWORD", **options})
+        with self.assertRaisesRegex(ValueError, "the secret NO_SUCH_SECRET is not set"):
+            new_mail("localhost", "invoices", password_secret="NO_SUCH_SECRET")({})
