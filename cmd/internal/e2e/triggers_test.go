@@ -1,17 +1,15 @@
 package e2e
 
 import (
-	"bufio"
 	"cmp"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -35,7 +33,20 @@ func TestTriggersOfTheDocumentation(t *testing.T) {
 	}
 	var prices atomic.Value
 	prices.Store("tea\n")
-	intranet := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, prices.Load()) }))
+	var customers atomic.Value
+	customers.Store([]string{"Ada"})
+	intranet := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/tickets" {
+			fmt.Fprint(w, prices.Load())
+			return
+		}
+		all, tickets := customers.Load().([]string), []string{}
+		cursor, _ := strconv.Atoi(r.FormValue("cursor"))
+		for _, name := range all[cursor:] {
+			tickets = append(tickets, fmt.Sprintf(`{"customer": %q}`, name))
+		}
+		fmt.Fprintf(w, `{"tickets": [%s], "next_cursor": "%d"}`, strings.Join(tickets, ","), len(all))
+	}))
 	defer intranet.Close()
 	bucket := httptest.NewServer(gofakes3.New(s3mem.New(), gofakes3.WithAutoBucket(true)).Server())
 	defer bucket.Close()
@@ -46,24 +57,16 @@ func TestTriggersOfTheDocumentation(t *testing.T) {
 		must(err)
 		must(reply.Body.Close())
 	}
-	order := func(customer string) {
-		t.Helper()
-		must(exec.Command("python3", "-c", `import sqlite3, sys
-with sqlite3.connect(sys.argv[1]) as db:
-    db.execute("create table if not exists orders (id integer primary key, customer)")
-    db.execute("insert into orders (customer) values (?)", sys.argv[2:])`, filepath.Join(m.dir, "shop.db"), customer).Run())
-	}
 	drop := filepath.Join(m.dir, "drop")
 	deliver := func(name, text string) { must(os.WriteFile(filepath.Join(drop, name), []byte(text), 0o600)) }
 
 	page, err := os.ReadFile("../../../node/docs/triggers.md")
 	must(err)
-	here := strings.NewReplacer(`"/drop/*.csv"`, `"`+drop+`/*.csv", every=1, rest=1`, "/data/", m.dir+"/", `"1m"`, "1", "batch=True", "batch=True, every=1",
-		`secrets=["AWS_`, `secrets=["AWS_ENDPOINT_URL", "AWS_`, "https://intranet.example.com", intranet.URL,
-		`IMAP4_SSL("mail.example.com", ssl_context=ssl.create_default_context())`, fmt.Sprintf(`IMAP4("127.0.0.1", %d)`, mailBox(t)))
+	here := strings.NewReplacer(`"/drop/*.csv"`, `"`+drop+`/*.csv", every=1, rest=1`, `"1m"`, "1", "batch=True", "batch=True, every=1",
+		`secrets=["AWS_`, `secrets=["AWS_ENDPOINT_URL", "AWS_`, "https://intranet.example.com", intranet.URL)
 	blocks := regexp.MustCompile("(?s)```python\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 	var repos []string
-	for i, module := range []string{"drop", "exports", "orders", "invoices", "prices", "after"} {
+	for i, module := range []string{"drop", "exports", "tickets", "prices", "after"} {
 		code := here.Replace(blocks[i][1])
 		if strings.Contains(code, "example.com") {
 			t.Fatalf("the example would leave this machine; update the replacements above:\n%s", code)
@@ -83,14 +86,13 @@ with sqlite3.connect(sys.argv[1]) as db:
 		must(err)
 		return out
 	}
-	for name, value := range map[string]string{"AWS_ENDPOINT_URL": bucket.URL, "AWS_ACCESS_KEY_ID": "the-key-id", "AWS_SECRET_ACCESS_KEY": "the-secret", "MAIL_PASSWORD": "correct-horse"} {
+	for name, value := range map[string]string{"AWS_ENDPOINT_URL": bucket.URL, "AWS_ACCESS_KEY_ID": "the-key-id", "AWS_SECRET_ACCESS_KEY": "the-secret"} {
 		must(n.client.SetSecret(t.Context(), m.workspace, name, value))
 	}
-	order("Ada")
 	if out := coflux("triggers", "test", "confirm"); !strings.Contains(out, "would start 1 run now") || !strings.Contains(out, `"Ada"`) {
 		t.Errorf("the test of a paused trigger says:\n%s", out)
 	}
-	for _, name := range []string{"report", "complain", "load", "merge", "confirm", "book", "reprice"} {
+	for _, name := range []string{"report", "complain", "load", "merge", "confirm", "reprice"} {
 		coflux("triggers", "resume", name)
 	}
 	await(t, patience, func() string {
@@ -130,8 +132,7 @@ with sqlite3.connect(sys.argv[1]) as db:
 	for _, key := range []string{"mon/a.json", "mon/b.json", "tue/c.json", "mon/_SUCCESS"} {
 		put(key)
 	}
-	want := []string{"load 2", `report "2 rows were loaded"`, "load failed", "complain UnicodeDecodeError", `merge ["a.json", "b.json"]`, `confirm "thanks, Ada"`,
-		`book "bill.pdf has 5 bytes"`, "reprice 1"}
+	want := []string{"load 2", `report "2 rows were loaded"`, "load failed", "complain UnicodeDecodeError", `merge ["a.json", "b.json"]`, `confirm "thanks, Ada"`, "reprice 1"}
 	results(want...)
 
 	leader.killed()
@@ -143,46 +144,14 @@ with sqlite3.connect(sys.argv[1]) as db:
 	})
 	deliver("april.csv", "a\n1\n2\n3\n")
 	put("tue/_SUCCESS")
-	order("Bo")
+	customers.Store([]string{"Ada", "Bo"})
 	prices.Store("tea\ncoffee\n")
 	want = append(want, "load 3", `report "3 rows were loaded"`, `merge ["c.json"]`, `confirm "thanks, Bo"`, "reprice 2")
 	results(want...)
 
-	coflux("triggers", "forget", "book")
-	results(append(want, `book "bill.pdf has 5 bytes"`)...)
+	coflux("triggers", "forget", "confirm")
+	results(append(want, `confirm "thanks, Ada"`, `confirm "thanks, Bo"`)...)
 	if out := coflux("triggers", "inspect", "load"); !strings.Contains(out, "april.csv") || strings.Contains(out, "failed") {
 		t.Errorf("inspect says:\n%s", out)
 	}
-}
-
-// mailBox serves one mail by IMAP, and gives the port.
-func mailBox(t *testing.T) int {
-	const mail = "Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\nHello\r\n--b\r\nContent-Type: application/pdf\r\n" +
-		"Content-Disposition: attachment; filename=bill.pdf\r\nContent-Transfer-Encoding: base64\r\n\r\nJVBERi0=\r\n--b--\r\n"
-	answers := map[string]string{"CAPABILITY": "* CAPABILITY IMAP4rev1\r\n", "UID SEARCH": "* SEARCH 7\r\n", "LOGOUT": "* BYE\r\n",
-		"UID FETCH": fmt.Sprintf("* 1 FETCH (UID 7 BODY[] {%d}\r\n%s)\r\n", len(mail), mail)}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { listener.Close() })
-	serve := func(conn net.Conn) {
-		defer conn.Close()
-		fmt.Fprint(conn, "* OK\r\n")
-		for lines := bufio.NewScanner(conn); lines.Scan(); {
-			tag, command, _ := strings.Cut(lines.Text(), " ")
-			for begins, answer := range answers {
-				if strings.HasPrefix(command, begins) {
-					fmt.Fprint(conn, answer)
-				}
-			}
-			fmt.Fprint(conn, tag, " OK done\r\n")
-		}
-	}
-	go func() {
-		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			go serve(conn)
-		}
-	}()
-	return listener.Addr().(*net.TCPAddr).Port
 }
