@@ -17,12 +17,14 @@ import (
 const triggersHelp = `A trigger starts its workflow when something happens. The code declares it, and it has the name of its workflow:
 
   @workflow(on=new_files("/drop/*.csv"))
+  @workflow(on=new_rows(connect, "orders"))
   @workflow(on=finished("etl.load"))
-  @workflow(on=new_orders)                a function with @trigger(every="1m")
+  @workflow(on=new_tickets)               a function with @trigger(every="1m")
 `
 
 const forgetHelp = `The trigger forgets which files or things it has seen, and drops those that wait for their runs. At its next look, all that is
-there gets a run again, also with existing=False. Pause it first, and use 'coflux triggers test', to see how much that is.
+there gets a run again, also with existing=False, except for new_mail and new_rows. Pause it first, and use 'coflux triggers test', to
+see how much that is.
 `
 
 // triggerCommands are about what starts workflows when something happens.

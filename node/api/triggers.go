@@ -107,6 +107,9 @@ func watches(s *state.Source) string {
 	what := strings.Join(s.What, ", ")
 	switch {
 	case s.Kind == state.SourceFunction:
+		if strings.HasSuffix(what, ")") { // new_mail and new_rows name their source
+			return what
+		}
 		return what + "()"
 	case s.Kind == state.SourceFinished && s.Failed:
 		return "failed runs of " + what
