@@ -151,6 +151,7 @@ func (w *watcher) look(conditions bool) {
 	}
 	if w.wants(AlertMissed) {
 		w.lookAtSchedules()
+		w.refusedDeliveries()
 	}
 	if !conditions {
 		return

@@ -15,6 +15,12 @@ const (
 	refusalPause = 1000
 	// rateWindow is the minute in which a webhook counts its runs.
 	rateWindow = 60_000
+	// refusalAlertInterval is the min time between two alerts of one kind for a webhook, milliseconds.
+	refusalAlertInterval = 60 * 60_000
+
+	// NoteRefusal recognizes these messages, which older nodes send too.
+	pausedMessage    = "the webhook is paused"
+	rateLimitMessage = "the webhook has reached its limit of runs"
 
 	// CodePaused: the webhook is paused. CodeRateLimited: it has started as many runs as it may in a minute, or the desk has had its mails of an hour.
 	CodePaused      = "paused"
@@ -168,7 +174,7 @@ func (r *CallWebhook) decide(d *decision) (Answer, error) {
 	h := *old
 	h.UsedAt = d.now
 	if run := Delivered(&d.View, old, r.Delivery, d.now); run != "" {
-		h.Outcome = WebhookRepeated
+		h.Outcome, h.RepeatedAt, h.RepeatedRun = WebhookRepeated, d.now, run
 		d.Put(&h)
 		return Answer{RunID: run, Repeated: true}, nil
 	}
@@ -211,10 +217,10 @@ func Delivered(v *state.View, h *state.Webhook, delivery string, now int64) stri
 // WebhookCloses says why a webhook starts no run now, nil if it does.
 func WebhookCloses(h *state.Webhook, now int64) error {
 	if h.PausedAt != 0 {
-		return &Error{Code: CodePaused, Message: "the webhook is paused", Hint: "send the request again after 'coflux webhooks resume'"}
+		return &Error{Code: CodePaused, Message: pausedMessage, Hint: "send the request again after 'coflux webhooks resume'"}
 	}
 	if left := h.OpenedAt + rateWindow - now; left > 0 && h.Started >= h.Terms.PerMinute {
-		e := refuse(CodeRateLimited, "the webhook has reached its limit of runs, which is %d a minute", h.Terms.PerMinute)
+		e := refuse(CodeRateLimited, rateLimitMessage+", which is %d a minute", h.Terms.PerMinute)
 		e.Hint = "send the request again later, or raise the limit with 'coflux webhooks update --per-minute'"
 		e.Details = map[string]string{"retryAfter": strconv.FormatInt((left+999)/1000, 10)}
 		return e
@@ -238,7 +244,30 @@ func (r *NoteRefusal) decide(d *decision) (Answer, error) {
 	if old := d.WebhookAt(r.Webhook); old != nil && r.IsNews(old, d.now) {
 		h := *old
 		h.RefusedAt, h.Refusal = d.now, r.Why
+		limited := strings.HasPrefix(r.Why, rateLimitMessage)
+		switch {
+		case !r.Proven || r.Why == pausedMessage: // strangers must not raise alerts, and a pause is intended
+		case limited && d.now >= h.LimitedAt+refusalAlertInterval:
+			h.LimitedAt = d.now
+		case !limited && d.now >= h.RejectedAt+refusalAlertInterval:
+			h.RejectedAt, h.Rejection = d.now, r.Why
+		}
 		d.Put(&h)
 	}
 	return Answer{}, nil
+}
+
+// refusedDeliveries finds the webhooks that have refused an authenticated sender since the last
+// check. Some senders, such as GitHub, never retry, so the event is lost unless somebody resends it.
+func (w *watcher) refusedDeliveries() {
+	for h := range w.AllWebhooks() {
+		report := func(at int64, text string) {
+			if at != 0 && at >= w.Seen && at < w.now && w.covers(h.Workspace, h.Terms.Module, h.Terms.Target) {
+				w.events = append(w.events, AlertEvent{Kind: AlertMissed, At: at, Workspace: w.nameOf(h.Workspace),
+					Workflow: h.Terms.Module + "/" + h.Terms.Target, Text: line("webhook " + h.Name + " refused " + text)})
+			}
+		}
+		report(h.LimitedAt, "deliveries above its rate limit: raise it with 'coflux webhooks update "+h.Name+" --per-minute N', and resend them if the sender does not retry")
+		report(h.RejectedAt, "a delivery, which is lost unless it is sent again: "+h.Rejection)
+	}
 }

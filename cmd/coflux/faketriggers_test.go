@@ -38,7 +38,8 @@ const fakeWebhooks = `[
 	"refusedAt":null,"refusal":null,"trouble":null},
 {"name":"pushes","path":"/hooks/H2","module":"ci","target":"build","body":"payload","headers":{"event":"X-GitHub-Event"},"wait":20000,"perMinute":1,"maxSize":26214400,
 	"renewedAt":1795417500000,"renewedBy":"ann","pausedAt":1795417510000,"pausedBy":"joe","calledAt":1795417505000,"outcome":"pinged","runId":null,"status":null,
-	"refusedAt":1795417523552,"refusal":"the webhook is paused","trouble":null}]`
+	"refusedAt":1795417523552,"refusal":"the webhook is paused","trouble":null,
+	"sender":"gitea","signature":null,"deliveryId":"body:after","repeatedAt":1795417504000,"repeatedRunId":"Rbad","repeatedStatus":"failed"}]`
 
 // namedRequest has the fields of a change that the fake's response depends on.
 type namedRequest struct{ Name, Secret string }

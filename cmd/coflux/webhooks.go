@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/usertext"
+	"github.com/coflux-mesh/coflux/node/webhook"
 	"github.com/spf13/pflag"
 )
 
@@ -21,9 +23,14 @@ const webhooksHelp = `A POST request to the address of a webhook starts its work
   coflux webhooks add orders shop/order
   coflux webhooks add price shop/price --wait 20s
   coflux webhooks add pushes ci/build --body payload --header event=X-GitHub-Event
+  coflux webhooks add payments shop/paid --body event --sender stripe
+  coflux webhooks add tickets help/triage --body ticket --signature X-Signature --id body:ticket.id
 
 The fields of a JSON object or a form are the arguments, unless --body names a parameter for all of it. The sender shows the secret in the address
-or as 'Authorization: Bearer SECRET'. GitHub and GitLab get the address without it, and the secret in their own field.`
+or as 'Authorization: Bearer SECRET'. GitHub and GitLab get the address without it, and the secret in their own field.
+
+--sender says how a service signs its requests, and where it puts the delivery id by which a redelivery is recognized. For other services, use
+--signature and --id.`
 
 // secretOptions read a secret that the sender has made.
 type secretOptions struct{ file string }
@@ -61,6 +68,7 @@ type webhooksPutOptions struct {
 	headers       []string
 	wait          time.Duration
 	perMinute     int
+	sender        webhook.Sender
 }
 
 func (o *webhooksPutOptions) AddFlags(f *pflag.FlagSet) {
@@ -75,6 +83,9 @@ func (o *webhooksPutOptions) AddFlags(f *pflag.FlagSet) {
 	f.Var((*spanValue)(&o.wait), "wait", "answer with the result if the run ends within this time, at most 5m; 0 = answer at once")
 	f.IntVar(&o.perMinute, "per-minute", 0, "start at most `N` runs a minute"+usual("60"))
 	f.StringVar(&o.maxSize, "max-size", "", "refuse bodies above this `SIZE`, at most 25M"+usual("1M"))
+	f.StringVar(&o.sender.Preset, "sender", "", "expect the signature and delivery id of this `SERVICE`: "+strings.Join(webhook.Presets(), ", ")+"; \"\" = none")
+	f.StringVar(&o.sender.Signature, "signature", "", "expect an HMAC-SHA256 of the body, in hex or base64, in this `HEADER`; \"\" = as --sender says")
+	f.StringVar(&o.sender.ID, "id", "", "take the delivery id from this `PLACE`, header:NAME or body:FIELD.FIELD; \"\" = as --sender says")
 }
 
 // fields are those of the request, for the flags that were given.
@@ -99,6 +110,12 @@ func (o *webhooksPutOptions) fields() (fields map[string]any, err error) {
 			fields["wait"] = o.wait.Milliseconds()
 		case f.Name == "per-minute":
 			fields["perMinute"] = o.perMinute
+		case f.Name == "sender":
+			fields["sender"] = strings.ToLower(o.sender.Preset)
+		case f.Name == "signature":
+			fields["signature"] = o.sender.Signature
+		case f.Name == "id":
+			fields["deliveryId"] = o.sender.ID
 		case f.Name == "max-size":
 			fields["maxSize"], err = sizeOf(o.maxSize)
 		}
@@ -171,7 +188,14 @@ func (a *app) changeWebhook(ctx context.Context, how, did, name string, fields m
 		_, err = fmt.Fprintf(a.stdout, "\n  Address  %s\n", address)
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "\n  Address  %s\n  Secret   %s\n\nThe secret is not shown again. Give both to GitHub or GitLab. Other senders can use this:\n\n  curl -X POST '%s'\n", address, made.Secret, whole)
+	switch preset, _ := fields["sender"].(string); {
+	case webhook.Sender{Preset: preset}.MakesSecret():
+		_, err = fmt.Fprintf(a.stdout, "\n  Address  %s\n\nThis sender makes its own signing secret. Its requests are refused until you enter that:\n\n  coflux webhooks renew %s --secret-file -\n", address, printable(name))
+	case preset != "":
+		_, err = fmt.Fprintf(a.stdout, "\n  Address  %s\n  Secret   %s\n\nThe secret is not shown again. Give both to the sender.\n", address, made.Secret)
+	default:
+		_, err = fmt.Fprintf(a.stdout, "\n  Address  %s\n  Secret   %s\n\nThe secret is not shown again. Give both to GitHub or GitLab. Other senders can use this:\n\n  curl -X POST '%s'\n", address, made.Secret, whole)
+	}
 	return err
 }
 
@@ -212,7 +236,7 @@ func (a *app) webhooksBelow(ctx context.Context, c *client.Client, workspace str
 func webhookRows(c *client.Client, all []client.Webhook, details bool) [][]string {
 	rows := [][]string{{"Webhook", "Workflow", "State", "Last call", "Path"}}
 	if details {
-		rows[0] = []string{"Webhook", "Workflow", "State", "Address", "Arguments", "Answer", "Limits", "Secret", "Last accepted", "Last refused"}
+		rows[0] = []string{"Webhook", "Workflow", "State", "Address", "Sender", "Arguments", "Answer", "Limits", "Secret", "Last accepted", "Last repeat", "Last refused"}
 	}
 	for _, h := range all {
 		accepted, refused := webhookCalls(h)
@@ -224,7 +248,7 @@ func webhookRows(c *client.Client, all []client.Webhook, details bool) [][]strin
 				answer = "with the result, within " + spanText(h.Wait)
 			}
 			limits := fmt.Sprintf("%s a minute, %s for a body", count(h.PerMinute, "run"), sizeText(float64(h.MaxSize)))
-			row = append(row, c.Node()+h.Path, webhookArguments(h), answer, limits, "made "+timeText(h.RenewedAt)+byWhom(h.RenewedBy), accepted, refused)
+			row = append(row, c.Node()+h.Path, webhookSender(h), webhookArguments(h), answer, limits, "made "+timeText(h.RenewedAt)+byWhom(h.RenewedBy), accepted, webhookRepeat(h), refused)
 		case h.RefusedAt != nil && (h.CalledAt == nil || *h.RefusedAt > *h.CalledAt):
 			row = append(row, refused, h.Path)
 		default:
@@ -263,6 +287,32 @@ func webhookArguments(h client.Webhook) string {
 	return strings.Join(parts, ", ")
 }
 
+func webhookSender(h client.Webhook) string {
+	var parts []string
+	if h.Sender != nil {
+		parts = append(parts, *h.Sender)
+	}
+	if h.Signature != nil {
+		parts = append(parts, "signature in "+*h.Signature)
+	}
+	if h.DeliveryID != nil {
+		parts = append(parts, "delivery id in "+*h.DeliveryID)
+	}
+	return cmp.Or(strings.Join(parts, ", "), "any")
+}
+
+// webhookRepeat describes the latest redelivery, and the run of the first delivery.
+func webhookRepeat(h client.Webhook) string {
+	if h.RepeatedAt == nil || h.RepeatedRunID == nil {
+		return "-"
+	}
+	text := timeText(*h.RepeatedAt) + " a repeat, no new run; first run " + *h.RepeatedRunID
+	if h.RepeatedStatus != nil {
+		text += ", " + *h.RepeatedStatus
+	}
+	return text
+}
+
 // webhookCalls says what came of the latest request that was accepted, and of the latest one that was not.
 func webhookCalls(h client.Webhook) (accepted, refused string) {
 	accepted, refused = "never", "never"
@@ -274,6 +324,8 @@ func webhookCalls(h client.Webhook) (accepted, refused string) {
 	}
 	accepted = timeText(*h.CalledAt) + " "
 	switch {
+	case *h.Outcome == "repeated" && h.RepeatedAt != nil && *h.RepeatedAt == *h.CalledAt:
+		accepted = webhookRepeat(h)
 	case *h.Outcome == "repeated":
 		accepted += "a repeat, no new run"
 	case *h.Outcome == "pinged" || h.RunID == nil:

@@ -17,6 +17,11 @@ var kept = []string{
 	"inputs Alias",
 	"steps Alias",
 	"steps Item",
+	"webhooks RepeatedAt",
+	"webhooks RepeatedRun",
+	"webhooks LimitedAt",
+	"webhooks RejectedAt",
+	"webhooks Rejection",
 	"executions ReplaysFrom",
 	"executions Warnings",
 }

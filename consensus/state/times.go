@@ -6,6 +6,7 @@ import "reflect"
 var happened = map[string]bool{
 	"AssignedAt": true, "AwaySince": true, "CompletedAt": true, "CreatedAt": true, "JoinedAt": true, "LeavingAt": true, "OpenedAt": true, "PausedAt": true, "RegisteredAt": true,
 	"RefusedAt": true, "RevokedAt": true, "SchemaAt": true, "Seen": true, "SentAt": true, "SetAt": true, "SilentSince": true, "UsedAt": true,
+	"LimitedAt": true, "RejectedAt": true, "RepeatedAt": true,
 }
 
 // timesOf has the places of these fields, by the type of the row.

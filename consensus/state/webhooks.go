@@ -22,9 +22,17 @@ type Webhook struct {
 	UsedAt  int64  `codec:"u,omitempty"`
 	Outcome string `codec:"o,omitempty"`
 	Run     string `codec:"r,omitempty"`
+	// RepeatedAt is when it last got a redelivery, and RepeatedRun the run of the first delivery.
+	RepeatedAt  int64  `codec:"ra,omitempty"`
+	RepeatedRun string `codec:"rr,omitempty"`
 	// RefusedAt is when it last refused a request, and Refusal why.
 	RefusedAt int64  `codec:"x,omitempty"`
 	Refusal   string `codec:"xw,omitempty"`
+	// LimitedAt is when the rate limit refused an authenticated sender. RejectedAt is when one was
+	// refused for another reason, Rejection. Each change raises an alert, so they change only hourly.
+	LimitedAt  int64  `codec:"la,omitempty"`
+	RejectedAt int64  `codec:"ja,omitempty"`
+	Rejection  string `codec:"jw,omitempty"`
 	// Started counts its runs in the minute that began at OpenedAt.
 	OpenedAt int64 `codec:"m,omitempty"`
 	Started  int   `codec:"c,omitempty"`
@@ -43,6 +51,11 @@ type WebhookTerms struct {
 	// PerMinute bounds the runs that it starts, and MaxSize the bytes of a body.
 	PerMinute int   `codec:"r"`
 	MaxSize   int64 `codec:"s"`
+	// Sender, Signature and DeliveryID say how requests are authenticated and identified. They are
+	// the fields of webhook.Sender.
+	Sender     string `codec:"se,omitempty"`
+	Signature  string `codec:"si,omitempty"`
+	DeliveryID string `codec:"di,omitempty"`
 }
 
 func (*Webhook) table() Table  { return TableWebhooks }
@@ -59,4 +72,9 @@ func (v *View) WebhookAt(id string) *Webhook { return one[*Webhook](v, TableWebh
 // Webhooks walks those of a workspace by name.
 func (v *View) Webhooks(workspace string) iter.Seq[*Webhook] {
 	return walk[*Webhook](v, TableWebhooks, "id", join(workspace), "")
+}
+
+// AllWebhooks walks those of all workspaces.
+func (v *View) AllWebhooks() iter.Seq[*Webhook] {
+	return walk[*Webhook](v, TableWebhooks, "id", "", "")
 }

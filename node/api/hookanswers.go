@@ -23,13 +23,23 @@ type calledDoc struct {
 	Repeated bool    `json:"repeated"` // an earlier request with the same id has started the run
 	// Result is there if the webhook waits, and the run was completed in time. It is plain JSON, as 'coflux runs result' prints it.
 	Result json.RawMessage `json:"result,omitempty"`
-	// Warning says why the result of a completed run is missing.
+	// Status is that of the run, if the request is a repeat.
+	Status string `json:"status,omitempty"`
+	// Warning says why the result of a completed run is missing, or that the run of a repeat has failed.
 	Warning string `json:"warning,omitempty"`
+	// Challenge is that of Slack's URL verification.
+	Challenge string `json:"challenge,omitempty"`
+}
+
+// acceptedCall is the leader's decision on a request, with the challenge that the request had.
+type acceptedCall struct {
+	scheduler.Answer
+	challenge string
 }
 
 // answerCall answers a request that was accepted. The run exists, so only its own failure is an error: after any other, the sender might start a second one.
-func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, answer scheduler.Answer) error {
-	doc, status := calledDoc{RunID: client.OrNil(answer.RunID), Repeated: answer.Repeated}, http.StatusAccepted
+func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, answer acceptedCall) error {
+	doc, status := calledDoc{RunID: client.OrNil(answer.RunID), Repeated: answer.Repeated, Challenge: answer.challenge}, http.StatusAccepted
 	var v *state.View
 	var result *state.Result
 	if answer.RunID == "" {
@@ -44,6 +54,9 @@ func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Web
 		}
 		status = http.StatusOK
 	}
+	if answer.Repeated {
+		s.describeRepeat(r.Context(), h, &doc)
+	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTime))
 	if result != nil && result.Type != state.ResultValue {
 		why := cmp.Or(result.Reason, result.Type.String())
@@ -52,8 +65,63 @@ func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Web
 		}
 		return &Error{Code: CodeRunFailed, Message: "the run ended without a result: " + why, Details: map[string]string{"runId": answer.RunID, "status": statusOf(result.Type.String())}}
 	}
-	writeJSON(w, status, doc)
+	switch sender := senderOf(h.Terms); {
+	case sender.ShowsResponse(r.Header):
+		writeMessage(w, doc.Result)
+	case sender.NeedsOK():
+		writeJSON(w, http.StatusOK, doc)
+	default:
+		writeJSON(w, status, doc)
+	}
 	return nil
+}
+
+// writeMessage responds with a run's result as a Slack message. Without a result, the response is
+// empty, which Slack takes as a silent acknowledgment.
+func writeMessage(w http.ResponseWriter, result json.RawMessage) {
+	switch {
+	case len(result) == 0 || string(result) == "null":
+		w.WriteHeader(http.StatusOK)
+	case result[0] == '{':
+		writeJSON(w, http.StatusOK, result)
+	default:
+		text := string(result)
+		_ = json.Unmarshal(result, &text) // anything but a string is shown as JSON
+		writeJSON(w, http.StatusOK, map[string]string{"text": text})
+	}
+}
+
+// describeRepeat adds the status of the first run to the response to a redelivery. The HTTP status
+// stays a success: after an error the sender would retry, and in the end disable the webhook.
+func (s *Server) describeRepeat(ctx context.Context, h *state.Webhook, doc *calledDoc) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	if reading, err := s.State.Read(ctx, false); err == nil {
+		doc.Status = s.deliveryStatus(ctx, reading.View, h, *doc.RunID)
+	}
+	if how := unsuccessful[doc.Status]; how != "" {
+		doc.Warning = fmt.Sprintf("the run of the first delivery %s, and a redelivery starts no other: 'coflux runs rerun %s' runs it again", how, *doc.RunID)
+	}
+}
+
+var unsuccessful = map[string]string{statusFailed: "failed", statusAbandoned: "failed with its node", statusCancelled: "was cancelled"}
+
+// statusTimeout bounds reading the status of a run for a redelivery. Slack waits only three seconds.
+const statusTimeout = 2 * time.Second
+
+// deliveryStatus returns the status of a webhook's run, which may be archived, or "" if it is unknown.
+func (s *Server) deliveryStatus(ctx context.Context, v *state.View, h *state.Webhook, id string) string {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	v, err := s.Archive.Beside(ctx, v, id)
+	if err != nil {
+		return ""
+	}
+	run, ok := seeRun(v, h.Workspace, id)
+	if !ok {
+		return ""
+	}
+	return runStatus(run.latest(v, 1))
 }
 
 // awaitCall gives the outcome of a run, nil if it has none in time.

@@ -17,39 +17,67 @@ import (
 	"github.com/coflux-mesh/coflux/node/brief"
 	"github.com/coflux-mesh/coflux/node/render"
 	"github.com/coflux-mesh/coflux/node/schema"
-	"github.com/coflux-mesh/coflux/node/webhook"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // hookPath begins the addresses of webhooks. Their secret is never a part of the path, so logs may have that.
 const hookPath = "/hooks/"
 
-// callWebhook starts the workflow of a webhook for a sender that knows its secret.
-func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
+// findWebhook returns the webhook that the path of a request names.
+func (s *Server) findWebhook(r *http.Request) (*state.View, *state.Webhook, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
 	reading, err := s.State.Read(ctx, false)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	h := reading.View.WebhookAt(r.PathValue("webhook"))
 	if h == nil {
-		return &Error{Code: scheduler.CodeNotFound, Message: "there is no webhook at this address", Hint: "'coflux webhooks list' shows the addresses"}
+		return nil, nil, &Error{Code: scheduler.CodeNotFound, Message: "there is no webhook at this address", Hint: "'coflux webhooks list' shows the addresses"}
 	}
 	noteOf(r).about("workspaceId", h.Workspace)
 	noteOf(r).about("name", h.Name)
-	now := max(reading.View.Time(), time.Now().UnixMilli())
+	return reading.View, h, nil
+}
+
+// checkWebhook answers the GET or HEAD request with which some senders test a URL before they save
+// it. A request with data or the secret in a header is meant as a delivery. It is refused, so that
+// its sender does not take it for delivered.
+func (s *Server) checkWebhook(w http.ResponseWriter, r *http.Request) error {
+	query := r.URL.Query()
+	if query.Del("secret"); len(query) > 0 || r.ContentLength != 0 || r.Header.Get("Authorization") != "" {
+		w.Header().Set("Allow", http.MethodPost)
+		return &Error{Code: CodeMethod, Message: "a GET request cannot start a run", Hint: "set the sender's method to POST"}
+	}
+	if _, _, err := s.findWebhook(r); err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusOK, calledDoc{Warning: "no run was started: that takes a POST request"})
+	return nil
+}
+
+// callWebhook starts the workflow of a webhook for a sender that knows its secret.
+func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
+	v, h, err := s.findWebhook(r)
+	if err != nil {
+		return err
+	}
+	now := max(v.Time(), time.Now().UnixMilli())
 	stranger := &unproven{ReadCloser: r.Body, total: &s.unprovenBytes}
 	defer stranger.release()
 	body := bodyOfCall(w, r, h, stranger)
+	if senderOf(h.Terms).IsCertificateCheck(r.Header, body) {
+		w.WriteHeader(http.StatusOK)
+		return nil
+	}
 	err = s.prove(r, h, body)
 	stranger.release()
 	proven := err == nil
 	if proven {
 		noteOf(r).by(scheduler.Principal{Name: scheduler.WebhookCreator(h.Name)})
-		var answer scheduler.Answer
-		if answer, err = s.deliver(w, r, reading.View, h, now, body); err == nil {
-			return s.answerCall(w, r, h, answer)
+		var call acceptedCall
+		if call, err = s.deliver(w, r, v, h, now, body); err == nil {
+			return s.answerCall(w, r, h, call)
 		}
 	}
 	e := asError(err)
@@ -71,22 +99,27 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 const maxRefusal = 300
 
 // deliver checks the request of a known sender, and has the leader decide on it.
-func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, h *state.Webhook, now int64, body func() ([]byte, error)) (scheduler.Answer, error) {
+func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, h *state.Webhook, now int64, body func() ([]byte, error)) (acceptedCall, error) {
 	data, err := body()
 	if err != nil {
-		return scheduler.Answer{}, err
+		return acceptedCall{}, err
 	}
-	q := &scheduler.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: webhook.Delivery(r.Header), Ping: webhook.IsPing(r.Header), Module: h.Terms.Module, Target: h.Terms.Target}
+	delivery, err := senderOf(h.Terms).Identify(r.Header, data)
+	if err != nil {
+		return acceptedCall{}, &Error{Code: scheduler.CodeBadRequest, Message: err.Error(), Hint: "'coflux webhooks update --id' says where the delivery id is"}
+	}
+	q := &scheduler.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery.ID, Ping: delivery.Ping, Module: h.Terms.Module, Target: h.Terms.Target}
 	// A delivery that is about to be forgotten gets its arguments, in case it is new to the leader.
 	if !q.Ping && scheduler.Delivered(v, h, q.Delivery, now+scheduler.RequestWindow) == "" {
 		if err := scheduler.WebhookCloses(h, now); err != nil { // before any blob is stored
-			return scheduler.Answer{}, err
+			return acceptedCall{}, err
 		}
 		if q.Arguments, err = s.hookArguments(r, v, h, data); err != nil {
-			return scheduler.Answer{}, err
+			return acceptedCall{}, err
 		}
 	}
-	return s.decideOnce(w, r, q, &q.RequestID)
+	answer, err := s.decideOnce(w, r, q, &q.RequestID)
+	return acceptedCall{Answer: answer, challenge: delivery.Challenge}, err
 }
 
 // bodyOfCall gives a function that reads the body when it is first needed, so that most strangers cost no memory.
@@ -119,7 +152,7 @@ func (s *Server) prove(r *http.Request, h *state.Webhook, body func() ([]byte, e
 	if err != nil {
 		return lockedWebhook()
 	}
-	if err = webhook.Prove(r, secret, time.Now(), body); err == nil || errors.As(err, new(*Error)) {
+	if err = senderOf(h.Terms).Authenticate(r, secret, time.Now(), body); err == nil || errors.As(err, new(*Error)) {
 		return err
 	}
 	return &Error{Code: scheduler.CodeUnauthorized, Message: err.Error(), Hint: "give the sender the secret of the webhook; 'coflux webhooks renew' makes a new one"}
@@ -197,7 +230,7 @@ func formArgument(p client.Parameter, values []string) (argument, error) {
 
 // namedArguments gives the parameters what a request has for them.
 func namedArguments(t state.WebhookTerms, parameters map[string]client.Parameter, header http.Header, data []byte) (map[string]argument, error) {
-	body, err := webhook.Parse(header, data)
+	body, err := senderOf(t).Parse(header, data)
 	if err != nil {
 		return nil, &Error{Code: scheduler.CodeBadRequest, Message: err.Error()}
 	}

@@ -249,6 +249,10 @@ type (
 		Wait      int64             `json:"wait,omitempty"`      // ms that the answer waits for the result, at most five minutes
 		PerMinute int               `json:"perMinute,omitempty"` // how many runs it starts at most; at first 60
 		MaxSize   int64             `json:"maxSize,omitempty"`   // bytes of a body; at first 1 MiB, at most 25 MiB
+
+		Sender     string `json:"sender,omitempty"`     // a preset: gitea, github, gitlab, jira, shopify, slack, stripe or svix; "" = none
+		Signature  string `json:"signature,omitempty"`  // the header with an HMAC-SHA256 of the body, in hex or base64; "" = as the preset says
+		DeliveryID string `json:"deliveryId,omitempty"` // where the delivery id is: header:NAME, body:FIELD or body:FIELD.FIELD; "" = as the preset says
 	}
 	addWebhookBody struct {
 		renewWebhookBody

@@ -88,6 +88,7 @@ var routes = []route{
 	{"POST", "/api/resume_webhook", permOperate, (*Server).resumeWebhook, "end the pause of a webhook"},
 	{"POST", "/api/remove_webhook", permOperate, (*Server).removeWebhook, "remove a webhook"},
 	{"POST", hookPath + "{webhook}", permOpen, (*Server).callWebhook, "start the workflow of a webhook"},
+	{"GET", hookPath + "{webhook}", permOpen, (*Server).checkWebhook, "check that a webhook exists, without starting a run"},
 	{"POST", "/api/rotate_epoch", permSuper, (*Server).rotate, "does nothing, and is here for scripts of Coflux 0.11"},
 	{"POST", "/api/rotate_logs", permSuper, (*Server).rotate, "does nothing, and is here for scripts of Coflux 0.11"},
 	{"POST", "/api/get_input", permRead, (*Server).getInput, "a question, and its answer if there is one"},

@@ -1,12 +1,14 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -21,11 +23,12 @@ const (
 	leastHookSecret               = 16
 )
 
-var (
-	headerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,100}$`)
-	// hookSecret is a secret that a header can carry.
-	hookSecret = form{regexp.MustCompile(`^[!-~]([ -~]*[!-~])?$`), "letters, digits and signs of ASCII, without spaces at the ends"}
-)
+// hookSecret is a secret that a header can carry.
+var hookSecret = form{regexp.MustCompile(`^[!-~]([ -~]*[!-~])?$`), "letters, digits and signs of ASCII, without spaces at the ends"}
+
+func senderOf(t state.WebhookTerms) webhook.Sender {
+	return webhook.Sender{Preset: t.Sender, Signature: t.Signature, ID: t.DeliveryID}
+}
 
 // sealedAs names the secret of a webhook among the things that are encrypted.
 func sealedAs(name string) string { return "webhook " + name }
@@ -38,18 +41,23 @@ func (s *Server) webhooks(w http.ResponseWriter, r *http.Request) error {
 	}
 	docs := []client.Webhook{}
 	for h := range reading.View.Webhooks(id) {
-		docs = append(docs, s.newWebhookDoc(reading.View, h))
+		docs = append(docs, s.newWebhookDoc(r.Context(), reading.View, h))
 	}
 	writeJSON(w, http.StatusOK, docs)
 	return nil
 }
 
-func (s *Server) newWebhookDoc(v *state.View, h *state.Webhook) client.Webhook {
+func (s *Server) newWebhookDoc(ctx context.Context, v *state.View, h *state.Webhook) client.Webhook {
 	t := h.Terms
 	doc := client.Webhook{Name: h.Name, Path: hookPath + h.ID, Module: t.Module, Target: t.Target, Body: client.OrNil(t.Body), Headers: map[string]string{},
 		Wait: t.Wait, PerMinute: t.PerMinute, MaxSize: t.MaxSize, RenewedAt: h.SetAt, RenewedBy: client.OrNil(h.SetBy), PausedAt: timeOrNil(h.PausedAt), PausedBy: client.OrNil(h.PausedBy),
 		CalledAt: timeOrNil(h.UsedAt), Outcome: client.OrNil(h.Outcome), RunID: client.OrNil(h.Run), RefusedAt: timeOrNil(h.RefusedAt), Refusal: client.OrNil(h.Refusal)}
 	maps.Copy(doc.Headers, t.Headers)
+	doc.Sender, doc.Signature, doc.DeliveryID = client.OrNil(t.Sender), client.OrNil(t.Signature), client.OrNil(t.DeliveryID)
+	doc.RepeatedAt, doc.RepeatedRunID = timeOrNil(h.RepeatedAt), client.OrNil(h.RepeatedRun)
+	if h.RepeatedRun != "" && v.Time() < h.RepeatedAt+scheduler.DeliveryWindow {
+		doc.RepeatedStatus = client.OrNil(s.deliveryStatus(ctx, v, h, h.RepeatedRun))
+	}
 	if run, ok := seeRun(v, h.Workspace, h.Run); ok {
 		doc.Status = client.OrNil(runStatus(run.latest(v, 1)))
 	}
@@ -71,15 +79,16 @@ func parseTerms(b *body, t *state.WebhookTerms) {
 		t.Module, t.Target = b.required("module", moduleName, maxName), b.required("target", targetName, maxName)
 	}
 	b.into("body", &t.Body)
+	parseSender(b, t)
 	if b.has("headers") {
 		t.Headers = nil // the old ones belong to a row
 		b.into("headers", &t.Headers)
 	}
 	for parameter, header := range t.Headers.Sorted() {
 		switch {
-		case !headerName.MatchString(header):
+		case !webhook.IsHeaderName(header):
 			b.wrong("headers", "invalid", quoted(header)+" is not the name of a header")
-		case webhook.IsCredential(header):
+		case senderOf(*t).IsCredential(header):
 			b.wrong("headers", "invalid", "the header "+header+" cannot be an argument, because everybody who sees the run could then call the webhook")
 		case parameter == t.Body:
 			b.wrong("headers", "invalid", "the parameter "+quoted(parameter)+" cannot get both the body and a header")
@@ -93,6 +102,21 @@ func parseTerms(b *body, t *state.WebhookTerms) {
 	}
 	if b.into("maxSize", &t.MaxSize); t.MaxSize < 1 || t.MaxSize > mostHookSize {
 		b.wrong("maxSize", "invalid", fmt.Sprintf("the limit of a body is 1 byte to %d MiB", mostHookSize>>20))
+	}
+}
+
+// parseSender changes the terms that say how requests are authenticated and identified.
+func parseSender(b *body, t *state.WebhookTerms) {
+	b.into("sender", &t.Sender)
+	if t.Sender = strings.ToLower(t.Sender); t.Sender != "" && !slices.Contains(webhook.Presets(), t.Sender) {
+		b.wrong("sender", "invalid", "there is no preset for the sender "+quoted(t.Sender)+": choose one of "+strings.Join(webhook.Presets(), ", ")+
+			", or say where its signature and delivery id are")
+	}
+	if b.into("signature", &t.Signature); t.Signature != "" && !webhook.IsHeaderName(t.Signature) {
+		b.wrong("signature", "invalid", quoted(t.Signature)+" is not the name of a header")
+	}
+	if b.into("deliveryId", &t.DeliveryID); t.DeliveryID != "" && !webhook.IsIDPlace(t.DeliveryID) {
+		b.wrong("deliveryId", "invalid", quoted(t.DeliveryID)+" does not say where the delivery id is: write header:NAME, body:FIELD or body:FIELD.FIELD")
 	}
 }
 

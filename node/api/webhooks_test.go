@@ -136,6 +136,8 @@ func TestWebhookTerms(t *testing.T) {
 	for fields, want := range map[string]string{
 		`"body":"nothing"`: "has no parameter", `"body":"count","headers":{}`: "item of order needs a default", `"body":"count"`: "both",
 		`"headers":{"item":"x-gitlab-token"}`: "cannot be an argument", `"headers":{"item":"a b"}`: "not the name of a header",
+		`"sender":"strip"`: "slack, stripe", `"signature":"a b"`: "not the name of a header", `"deliveryId":"id"`: "write header:NAME",
+		`"signature":"x-count"`: "cannot be an argument", `"sender":"stripe","headers":{"count":"stripe-signature"}`: "cannot be an argument",
 		`"wait":300001`: "five minutes", `"perMinute":0`: "1 to 6000", `"maxSize":30000000`: "25 MiB",
 	} {
 		h.says(h.manage("update", ","+fields), 400, want)
@@ -160,7 +162,7 @@ func TestWebhookRepeatsAndLimits(t *testing.T) {
 		const order = `{"item":1}`
 		h.says(h.call(`{"zen":"?"}`, "X-GitHub-Event", "ping", "X-GitHub-Delivery", "p"), 200, `"runId":null`)
 		h.says(h.call(order, "X-GitHub-Delivery", "a"), 202, `"repeated":false`)
-		repeated := `{"runId":"` + h.runs()[0].ID + `","repeated":true}`
+		repeated := `{"runId":"` + h.runs()[0].ID + `","repeated":true,"status":"queued"}`
 		time.Sleep(20 * time.Second)
 		h.says(h.call(order), 202, "")
 		rep := h.call(order, "Idempotency-Key", "b")
@@ -240,7 +242,6 @@ func TestWebhookSecrets(t *testing.T) {
 		}
 		_, late := twoNodes(h.memory, h.s)
 		h.says(ask(late, "POST", h.Path, "item=1", "Authorization", "Bearer "+h.Secret, "Content-Type", "application/x-www-form-urlencoded"), 202, "runId")
-		h.says(ask(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 405, "POST")
 
 		other, err := vault.New(bytes.Repeat([]byte{1}, 32))
 		if err != nil {

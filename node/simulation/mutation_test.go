@@ -73,5 +73,10 @@ var mutations = []planted.Bug{
 	{"the guard is not told of longer leases", "SimCutOffForAMinute", "node/agent/lease.go", "a.Runner.Extend(e.id, fenceOf(lease)-fenceOf(a.lease.short))", "_ = lease"},
 	{"leaders are not fenced", "SimTheOnlyVoterIsJoined", "node/leader/leases.go", "return s != nil && s.Node == l.Self && l.Host.Alone()", "return s != nil && s.Node == l.Self"},
 	{"results do not outlive their node", "SimAResult", "node/agent/asks.go", "now-q.at > keepAfter", "false"},
+	{"deliveries are not recorded", "SimWebhooks", "scheduler/webhooks.go", `if r.Delivery != "" {`, "if false {"},
+	{"the leader does not check for redeliveries", "SimWebhooks", "scheduler/webhooks.go", "Delivered(&d.View, old, r.Delivery, d.now)", `Delivered(&d.View, old, "", d.now)`},
+	{"deliveries expire with their requests", "SimWebhooks", "scheduler/webhooks.go", "ExpiresAt: d.now + DeliveryWindow", "ExpiresAt: d.now + 10_000"},
+	{"a refused delivery is acknowledged", "SimWebhooks", "scheduler/webhooks.go", "err != nil {\n\t\treturn Answer{}, err\n\t}\n\tsubmit :=", "err != nil {\n\t\treturn Answer{RunID: h.Run}, nil\n\t}\n\tsubmit :="},
+	{"a forwarded delivery without an id runs twice", "SimWebhooks", "scheduler/webhooks.go", `run != "" || err != nil {`, `err != nil {`},
 	{"a full stream is kept", "SimSlowAgent", "node/leader/serve.go", "		case <-s.Done():\n			cancel()\n", ""},
 }

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,68 +13,113 @@ import (
 	"net/url"
 	"strings"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/htmlindex"
 )
 
 // Body is what a request carries.
 type Body struct {
-	// JSON is all of it: a form as an object, a text as a string. It is nil for an empty body.
+	// JSON is all of it: a form as an object, text as a string. It is nil for an empty body.
 	JSON []byte
-	// Form has the fields of a form, whose texts may stand for numbers and the like. It is nil for other bodies.
+	// Form has the fields of a form, which may stand for numbers and the like. It is nil for other
+	// bodies.
 	Form url.Values
 }
 
-var errEncoding = errors.New("the body is not text in UTF-8")
+var errEncoding = errors.New("the body is not text in UTF-8, or in the charset that its Content-Type names")
 
-// Parse reads a body as its Content-Type says. JSON is also recognised in a body that is called a form or nothing, because curl sends it so.
-func Parse(h http.Header, data []byte) (Body, error) {
+// Parse reads a body according to its Content-Type. It also recognizes JSON that is labeled as a
+// form or not at all, because curl sends it that way.
+func (s Sender) Parse(h http.Header, data []byte) (Body, error) {
 	if coding := h.Get("Content-Encoding"); coding != "" && coding != "identity" {
 		return Body{}, errors.New("the body is compressed, and has to be sent as it is")
 	}
 	kind, options, _ := mime.ParseMediaType(h.Get("Content-Type")) // "" if it is missing or wrong
+	charset := options["charset"]
+	if payload, ok := formPayload(h, data); ok && (isGitForge(h) || s.Preset == slack) {
+		return parseJSON(payload, charset)
+	}
 	data = bytes.TrimPrefix(data, []byte("\uFEFF"))
 	trimmed := bytes.TrimSpace(data)
-	isForm := kind == "application/x-www-form-urlencoded"
 	switch {
 	case len(trimmed) == 0:
 		return Body{}, nil
 	case kind == "multipart/form-data":
-		return parseParts(multipart.NewReader(bytes.NewReader(data), options["boundary"]))
-	case !utf8.Valid(data):
-		return Body{}, errEncoding
-	case kind == "application/json", strings.HasSuffix(kind, "+json"), isForm && (trimmed[0] == '{' || trimmed[0] == '['), kind == "" && json.Valid(data):
-		return parseJSON(data)
-	case !isForm:
-		text, err := json.Marshal(string(data))
-		return Body{JSON: text}, err
+		return parseParts(multipart.NewReader(bytes.NewReader(data), options["boundary"]), charset)
+	case kind == "application/json", strings.HasSuffix(kind, "+json"), isForm(h) && (trimmed[0] == '{' || trimmed[0] == '['), kind == "" && json.Valid(data):
+		return parseJSON(data, charset)
+	case isForm(h):
+		form, err := parseForm(data)
+		if err != nil {
+			return Body{}, errors.New("the body is not a form, although its Content-Type says so")
+		}
+		return ofForm(form, charset)
 	}
-	form, err := url.ParseQuery(string(trimmed))
+	text, err := decode(string(data), charset)
 	if err != nil {
-		return Body{}, errors.New("the body is not a form, although its Content-Type says so")
+		return Body{}, err
 	}
-	if len(form) == 1 && form.Has("payload") && h.Get("X-GitHub-Event") != "" {
-		return parseJSON([]byte(form.Get("payload")))
-	}
-	return ofForm(form)
+	quoted, err := json.Marshal(text)
+	return Body{JSON: quoted}, err
 }
 
-func parseJSON(data []byte) (Body, error) {
-	var text json.RawMessage
-	var syntax *json.SyntaxError
-	if err := json.Unmarshal(data, &text); errors.As(err, &syntax) {
+func isForm(h http.Header) bool {
+	kind, _, _ := mime.ParseMediaType(h.Get("Content-Type"))
+	return kind == "application/x-www-form-urlencoded"
+}
+
+// isGitForge reports whether a request comes from GitHub or from Gitea, which imitates it.
+func isGitForge(h http.Header) bool { return h.Get("X-GitHub-Event") != "" }
+
+// parseForm treats ";" as an ordinary character, as the URL standard does. net/url rejects it.
+func parseForm(data []byte) (url.Values, error) {
+	data = bytes.TrimSpace(bytes.TrimPrefix(data, []byte("\uFEFF")))
+	return url.ParseQuery(strings.ReplaceAll(string(data), ";", "%3B"))
+}
+
+// formPayload returns the value of "payload" if the body is a form with no other field.
+func formPayload(h http.Header, data []byte) ([]byte, bool) {
+	if !isForm(h) {
+		return nil, false
+	}
+	form, err := parseForm(data)
+	return []byte(form.Get("payload")), err == nil && len(form) == 1 && form.Has("payload")
+}
+
+// decode converts text from a charset to UTF-8. Valid UTF-8 is kept whatever the charset is, because
+// some HTTP libraries label everything as ISO-8859-1. Nothing is guessed.
+func decode(text, charset string) (string, error) {
+	if utf8.ValidString(text) {
+		return text, nil
+	}
+	encoding, err := htmlindex.Get(charset)
+	if err == nil {
+		text, err = encoding.NewDecoder().String(text)
+	}
+	if err != nil || strings.ContainsRune(text, utf8.RuneError) {
+		return "", errEncoding
+	}
+	return strings.TrimPrefix(text, "\uFEFF"), nil
+}
+
+func parseJSON(data []byte, charset string) (Body, error) {
+	text, err := decode(string(data), charset)
+	if err != nil {
+		return Body{}, err
+	}
+	var value json.RawMessage
+	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(text), &value)); ok {
 		return Body{}, fmt.Errorf("the body is not JSON: it goes wrong at byte %d", syntax.Offset)
 	}
-	if !utf8.Valid(text) {
-		return Body{}, errEncoding
-	}
-	return Body{JSON: text}, nil
+	return Body{JSON: value}, nil
 }
 
-func parseParts(parts *multipart.Reader) (Body, error) {
+func parseParts(parts *multipart.Reader, charset string) (Body, error) {
 	form := url.Values{}
 	for {
 		part, err := parts.NextPart()
 		if err == io.EOF { // a wrapped one means that the end is missing
-			return ofForm(form)
+			return ofForm(form, charset)
 		}
 		var value []byte
 		if err == nil {
@@ -82,18 +128,30 @@ func parseParts(parts *multipart.Reader) (Body, error) {
 		if err != nil {
 			return Body{}, errors.New("the body is not a whole form, although its Content-Type says so")
 		}
-		form.Add(part.FormName(), string(value))
+		text := string(value)
+		if _, options, _ := mime.ParseMediaType(part.Header.Get("Content-Type")); options["charset"] != "" {
+			if text, err = decode(text, options["charset"]); err != nil {
+				return Body{}, err
+			}
+		}
+		form.Add(part.FormName(), text)
 	}
 }
 
-// ofForm makes a list of a field that is there several times.
-func ofForm(form url.Values) (Body, error) {
-	fields := map[string]any{}
-	for name, values := range form {
-		if !utf8.ValidString(name + " " + strings.Join(values, " ")) {
-			return Body{}, errEncoding
+// ofForm decodes a form, in which a repeated field becomes a list. Browsers name the charset in the
+// field _charset_.
+func ofForm(encoded url.Values, charset string) (Body, error) {
+	charset = cmp.Or(charset, encoded.Get("_charset_"))
+	form, fields := url.Values{}, map[string]any{}
+	for name, values := range encoded {
+		name, err := decode(name, charset)
+		for i := 0; err == nil && i < len(values); i++ {
+			values[i], err = decode(values[i], charset)
 		}
-		if fields[name] = values; len(values) == 1 {
+		if err != nil {
+			return Body{}, err
+		}
+		if form[name], fields[name] = values, values; len(values) == 1 {
 			fields[name] = values[0]
 		}
 	}

@@ -10,13 +10,15 @@ import (
 	"time"
 )
 
-// The signatures are the examples in the documentation of GitHub and of Standard Webhooks.
-func TestProve(t *testing.T) {
+// The signatures are the examples in the documentation of GitHub, Jira and Standard Webhooks.
+func TestAuthenticate(t *testing.T) {
 	t.Parallel()
 	const (
 		phrase, greeting, ofGitHub = "It's a Secret to Everybody", "Hello, World!", "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17"
 		key, numbered, ofStandard  = "whsec_" + "MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", `{"test": 2432232314}`, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
 	)
+	const ofJira = "sha256=a4771c39fbe90f317c7824e83ddef3caae9cb3d976c214ace1f2937e133263c9"
+	gitea := map[string]string{"X-Hub-Signature-256": ofGitHub, "X-GitHub-Event": "push", "Content-Type": "application/x-www-form-urlencoded"}
 	standard := func(id, signature string) map[string]string {
 		return map[string]string{"webhook-id": "msg_p5jXN8AQM9LWM0D4loKWxJe" + id, "webhook-timestamp": "1614265330", "webhook-signature": signature}
 	}
@@ -30,6 +32,15 @@ func TestProve(t *testing.T) {
 		"wrong address":      {secret: phrase, query: phrase + "!", want: "in the address is wrong"},
 		"nothing":            {secret: phrase, want: "neither"},
 		"bearer":             {secret: phrase, header: map[string]string{"Authorization": "Bearer " + phrase}},
+		"lowercase scheme":   {secret: phrase, header: map[string]string{"Authorization": "bearer " + phrase}},
+		"no scheme":          {secret: phrase, header: map[string]string{"Authorization": phrase}},
+		"basic":              {secret: phrase, header: map[string]string{"Authorization": "Basic " + base64.StdEncoding.EncodeToString([]byte("any:"+phrase))}},
+		"wrong password":     {secret: phrase, header: map[string]string{"Authorization": "Basic eDp5"}, want: "Authorization is wrong"},
+		"Jira":               {secret: phrase, body: "Hello World!", header: map[string]string{"X-Hub-Signature": ofJira}},
+		"SHA-1 beside":       {secret: phrase, body: greeting, header: map[string]string{"X-Hub-Signature": "sha1=00", "X-Hub-Signature-256": ofGitHub}},
+		"Gitea's form":       {secret: phrase, body: "payload=" + url.QueryEscape(greeting), header: gitea},
+		"unsigned field":     {secret: phrase, body: "admin=1&payload=" + url.QueryEscape(greeting), header: gitea, want: "another secret"},
+		"needs a preset":     {secret: phrase, header: map[string]string{"Stripe-Signature": "t=1"}, want: "--sender stripe"},
 		"login of a proxy":   {secret: phrase, query: phrase, header: map[string]string{"Authorization": "Basic eDp5"}},
 		"GitLab's token":     {secret: phrase, header: map[string]string{"X-Gitlab-Token": phrase}},
 		"another token":      {secret: key, header: map[string]string{"X-Gitlab-Token": phrase}, want: "X-Gitlab-Token is wrong"},
@@ -47,7 +58,7 @@ func TestProve(t *testing.T) {
 		for name, value := range c.header {
 			r.Header.Set(name, value)
 		}
-		err := Prove(r, c.secret, time.Unix(1614265330, 0).Add(c.late), func() ([]byte, error) { return []byte(c.body), nil })
+		err := Sender{}.Authenticate(r, c.secret, time.Unix(1614265330, 0).Add(c.late), func() ([]byte, error) { return []byte(c.body), nil })
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
@@ -80,6 +91,14 @@ func TestParse(t *testing.T) {
 		{"text/plain", "", "12\n", `"12\n"`},
 		{"text/plain", "", "\xff", errEncoding.Error()},
 		{form, "", "a=1&b=x+y&b=%C3%A9\n", `{"a":"1","b":["x y","é"]}`},
+		{"text/plain; charset=ISO-8859-1", "", "Zo\xeb", `"Zoë"`},
+		{"text/plain; charset=ISO-8859-1", "", "Zoë", `"Zoë"`},
+		{"text/plain; charset=utf-8", "", "Zo\xeb", errEncoding.Error()},
+		{"text/plain; charset=nonsense", "", "Zo\xeb", errEncoding.Error()},
+		{"application/json; charset=windows-1250", "", "[\"\xa3\"]", `["Ł"]`},
+		{form + "; charset=latin1", "", "gr%FC%DFe=Zo%EB", `{"grüße":"Zoë"}`},
+		{form, "", "_charset_=latin1&a=%EB", `{"_charset_":"latin1","a":"ë"}`},
+		{form, "", "text=a;b", `{"text":"a;b"}`},
 		{form, "", "a=%FF", errEncoding.Error()},
 		{form, "", "a=%", "the body is not a form, although its Content-Type says so"},
 		{form, "push", "payload=%7B%22a%22%3A1%7D", `{"a":1}`},
@@ -87,7 +106,7 @@ func TestParse(t *testing.T) {
 		{"multipart/form-data; boundary=b", "", parts + "--\r\n", `{"a":"1"}`},
 		{"multipart/form-data; boundary=b", "", strings.TrimSuffix(parts, "--b"), "the body is not a whole form, although its Content-Type says so"},
 	} {
-		body, err := Parse(http.Header{"Content-Type": {c.kind}, "X-Github-Event": {c.event}}, []byte(c.body))
+		body, err := Sender{}.Parse(http.Header{"Content-Type": {c.kind}, "X-Github-Event": {c.event}}, []byte(c.body))
 		got := string(body.JSON)
 		if err != nil {
 			got = err.Error()

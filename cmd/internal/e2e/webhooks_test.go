@@ -63,7 +63,7 @@ func TestWebhooks(t *testing.T) {
 		m.write(block[1]+".py", block[2])
 	}
 	for range 3 {
-		m.add("--repo", "kiosk", "--repo", "ci")
+		m.add("--repo", "kiosk", "--repo", "ci", "--repo", "billing")
 	}
 	m.ready()
 	first := m.leader()
@@ -112,6 +112,13 @@ func TestWebhooks(t *testing.T) {
 		}
 		page.shows(orders.Address, "whsec_")
 		m.sendForm(orders.Address, "item=tea", 200, "X-Gitlab-Token", page.eval(`document.querySelector("section [role=status] pre").textContent`))
+		for field, value := range map[string]string{"sender": "shopify", "deliveryId": "body:item"} {
+			page.eval(`(() => { const e = document.querySelector("section [name=` + field + `]"); e.value = "` + value + `"; e.dispatchEvent(new Event("input")); })()`)
+			page.is("false", `document.querySelector("section form button").disabled`)
+		}
+		page.eval(`document.querySelector("section form button").click()`)
+		page.is("true", `document.querySelector("section form button").disabled`)
+		other.said(`Sender:? +shopify, delivery id in body:item`, "webhooks", "inspect", "orders")
 	})
 
 	_ = filepath.WalkDir(m.dir, func(path string, entry fs.DirEntry, err error) error {
@@ -126,4 +133,53 @@ func TestWebhooks(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// TestWebhookOptionsWithOlderNodes checks that no node of the last release, which would ignore the
+// options of a sender, can be in a mesh with a webhook that has them.
+func TestWebhookOptionsWithOlderNodes(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	m := newMesh(t)
+	commit, current := baseline(t)[from9a33083f], m.program
+	oldProgram := buildNode(t, checkout(t, commit), commit)
+	m.write("ci.py", "import coflux\n\n@coflux.workflow()\ndef build(payload):\n    pass\n")
+	upgraded := m.add("--repo", "ci")
+	m.add("--repo", "ci")
+	m.program = oldProgram
+	old := m.add("--repo", "ci")
+	m.ready()
+
+	hook := document[madeWebhook](upgraded, "webhooks", "add", "pushes", "ci/build", "--body", "payload", "--per-minute", "1")
+	send := func(n *node, form string, status int, header ...string) string {
+		return m.sendForm("http://"+n.host()+hook.Path, form, status, append(header, "Authorization", "Bearer "+hook.Secret)...)
+	}
+	send(old, "id=1", 202, "Idempotency-Key", "a")
+	for _, n := range m.nodes {
+		if got := send(n, "id=1", 202, "Idempotency-Key", "a"); !strings.Contains(got, `"repeated":true`) {
+			t.Errorf("%s: %s", n.name, got)
+		}
+		for _, option := range []string{"--sender=stripe", "--signature=X-Sig", "--id=body:id"} {
+			if out := n.cli("webhooks", "update", "pushes", option); out.status == 0 || !strings.Contains(out.stderr, "upgrade") {
+				t.Errorf("%s through %s: %s", option, n.name, out)
+			}
+		}
+	}
+
+	old.stopped()
+	old.program = current
+	old.start()
+	m.ready()
+	await(t, patience, func() string { // the leader notes the upgrade within a moment
+		return upgraded.cli("webhooks", "update", "pushes", "--id", "body:id", "--per-minute", "60").stderr
+	})
+	if first, second := send(old, "id=2", 202), send(upgraded, "id=2", 202); !strings.Contains(first, `"repeated":false`) || !strings.Contains(second, `"repeated":true`) {
+		t.Errorf("%s, then %s", first, second)
+	}
+	old.stopped()
+	old.program = oldProgram
+	old.start()
+	if status := old.wait(t, patience); status != 1 || !strings.Contains(old.tail(1), "install version 0.2.0") {
+		t.Errorf("the older version ended with status %d and said: %s", status, old.tail(1))
+	}
 }

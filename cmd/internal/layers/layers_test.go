@@ -20,7 +20,7 @@ const module = "github.com/coflux-mesh/coflux"
 // all packages below. The sentence above a row says what the package does.
 var may = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
-	"cmd/coflux":         {"node/render", "node/brief", "node/usertext", "node/modules", "node/worker", "node/api/client", "consensus/trust", "node/backup", "node/recovery", "node/bundle", "node/environment", "node/schema", "node/similar", "node/visible", "pyexec", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "scheduler/cron", "scheduler/holidays", "cmd/internal/..."},
+	"cmd/coflux":         {"node/render", "node/webhook", "node/brief", "node/usertext", "node/modules", "node/worker", "node/api/client", "consensus/trust", "node/backup", "node/recovery", "node/bundle", "node/environment", "node/schema", "node/similar", "node/visible", "pyexec", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "scheduler/cron", "scheduler/holidays", "cmd/internal/..."},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their errors, transport to ask the mesh about a damaged node,
 	// and trust to recognise tokens.

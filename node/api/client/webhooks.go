@@ -25,6 +25,14 @@ type Webhook struct {
 	RefusedAt *int64            `json:"refusedAt"` // when it last refused a request. Of senders without the secret, one a second is noted
 	Refusal   *string           `json:"refusal"`   // why
 	Trouble   *string           `json:"trouble"`   // why it cannot start any run, null if it can
+
+	Sender     *string `json:"sender"`     // the preset for the sending service, such as stripe
+	Signature  *string `json:"signature"`  // the header with a signature of the body; null = as the preset says
+	DeliveryID *string `json:"deliveryId"` // where the delivery id is: header:NAME or body:FIELD; null = as the preset says
+
+	RepeatedAt     *int64  `json:"repeatedAt"`     // when it last got a redelivery, which started no run
+	RepeatedRunID  *string `json:"repeatedRunId"`  // the run that the first delivery started
+	RepeatedStatus *string `json:"repeatedStatus"` // of that run, for three days after the redelivery
 }
 
 // WebhookSecret is what a sender needs. The secret is not shown again.
@@ -40,7 +48,8 @@ func (c *Client) Webhooks(ctx context.Context, workspace string) (Document[[]Web
 }
 
 // ChangeWebhook sends one of the requests add_webhook, update_webhook, renew_webhook, pause_webhook, resume_webhook and remove_webhook, by its first
-// word. fields are those beside the workspace and the name. Only add and renew give a secret.
+// word. fields are those beside the workspace and the name, such as sender, signature and deliveryId.
+// Only add and renew give a secret.
 func (c *Client) ChangeWebhook(ctx context.Context, how, workspace, name string, fields map[string]any) (out WebhookSecret, err error) {
 	body := map[string]any{"workspaceId": workspace, "name": name}
 	for field, value := range fields {

@@ -49,6 +49,11 @@ var Added = Table{
 	"GET /topics/workspaces/{workspace}/schedules": {
 		{Name: "?name", Ignorable: true}, // older nodes list all schedules
 	},
+	"POST /api/add_webhook":    webhookFields,
+	"POST /api/update_webhook": webhookFields,
+	"GET /hooks/{webhook}": {
+		{Name: "?secret", Ignorable: true}, // it is not checked
+	},
 	"POST /api/set_history": {
 		{Name: "archiveAfterMs", Flag: "--archive-after", Probe: since4ed3e10},
 	},
@@ -83,4 +88,10 @@ var scheduleFields = []Field{
 	{Name: "calendar", Flag: "--calendar", Probe: since9a33083f},
 	{Name: "freeDay", Flag: "--free-day", Probe: since9a33083f},
 	{Name: "labels.*", Flag: "--label", Probe: since9a33083f},
+}
+
+var webhookFields = []Field{
+	{Name: "sender", Flag: "--sender"},
+	{Name: "signature", Flag: "--signature"},
+	{Name: "deliveryId", Flag: "--id"},
 }

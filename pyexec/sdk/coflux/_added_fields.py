@@ -18,6 +18,11 @@ ADDED: dict[str, dict[str, str]] = {
         "?steps": "/api/repair_step",
         "?until": "/api/repair_step",
     },
+    "POST /api/add_webhook": {
+        "sender": "",
+        "signature": "",
+        "deliveryId": "",
+    },
     "POST /api/create_schedule": {
         "calendar": "/api/repair_step",
         "freeDay": "/api/repair_step",
@@ -55,5 +60,10 @@ ADDED: dict[str, dict[str, str]] = {
         "calendar": "/api/repair_step",
         "freeDay": "/api/repair_step",
         "labels.*": "/api/repair_step",
+    },
+    "POST /api/update_webhook": {
+        "sender": "",
+        "signature": "",
+        "deliveryId": "",
     },
 }

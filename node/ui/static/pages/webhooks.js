@@ -23,8 +23,8 @@ function Webhook({ workspace, hook: h, done }) {
   const [problem, setProblem] = useState("");
   const [secret, setSecret] = useState("");
   const lack = useLack("operate");
-  const act = (verb) => insist(`/api/${verb}_webhook`, { workspaceId: workspace, name: h.name })
-    .then((reply) => { setProblem(""); if (reply?.secret) setSecret(reply.secret); done(); }, (error) => setProblem(sentence(error)));
+  const act = (verb, fields = {}) => insist(`/api/${verb}_webhook`, { workspaceId: workspace, name: h.name, ...fields })
+    .then((reply) => { setProblem(""); if (reply?.secret) setSecret(fields.secret ? "" : reply.secret); done(); }, (error) => setProblem(sentence(error)));
   const button = (text, onClick) => html`<button disabled=${lack !== ""} title=${lack} onClick=${onClick}>${text}</button>`;
   return html`<div role="listitem">
     <div class="flow trigger">
@@ -42,7 +42,9 @@ function Webhook({ workspace, hook: h, done }) {
         <${Changes} button=${button} act=${act} /></div>
       <div><h3>Requests</h3><${Terms} hook=${h} />
         ${h.refusal && html`<p>The latest refusal, ${clock(h.refusedAt)}: ${visible(h.refusal)}</p>`}
+        ${h.repeatedAt && html`<p>The latest repeat, ${clock(h.repeatedAt)}: <${FirstRun} hook=${h} /></p>`}
         <p><a href="docs/webhooks">How to call and change it</a></p></div>
+      <div><h3>Sender</h3><${Sender} key=${[h.sender, h.signature, h.deliveryId].join()} hook=${h} lack=${lack} act=${act} /></div>
     </div>`}
   </div>`;
 }
@@ -50,8 +52,30 @@ function Webhook({ workspace, hook: h, done }) {
 /** What came of the latest request that it has accepted. */
 function Accepted({ hook: h }) {
   if (!h.calledAt) return html`<span class="quiet">no runs yet</span>`;
+  if (h.outcome === "repeated" && h.repeatedAt === h.calledAt) return html`<span>${clock(h.calledAt)}: a repeat, <${FirstRun} hook=${h} /></span>`;
   if (h.outcome !== "started") return html`<span>${clock(h.calledAt)}: ${h.outcome === "pinged" ? "a ping, no run" : "a repeat, no new run"}</span>`;
   return html`<span><a href=${href("run", [h.runId])} title="Its latest run">${clock(h.calledAt)}: ${h.status ?? "started"}</a></span>`;
+}
+
+/** The run of the delivery that was last repeated. */
+function FirstRun({ hook: h }) {
+  const bad = ["failed", "abandoned", "cancelled"].includes(h.repeatedStatus);
+  return html`no new run; <a class=${bad ? "bad" : ""} href=${href("run", [h.repeatedRunId])}>first run ${h.repeatedStatus ?? h.repeatedRunId}</a>`;
+}
+
+const PRESETS = ["gitea", "github", "gitlab", "jira", "shopify", "slack", "stripe", "svix"];
+
+/** Edits where the signature and the delivery id are. */
+function Sender({ hook: h, lack, act }) {
+  const [edits, setEdits] = useState({});
+  const changed = Object.entries(edits).filter(([name, value]) => value !== (h[name] ?? ""));
+  const field = (name) => ({ name, value: edits[name] ?? h[name] ?? "", disabled: lack !== "", onInput: (e) => setEdits({ ...edits, [name]: e.target.value.trim() }) });
+  return html`<form onSubmit=${(e) => { e.preventDefault(); act("update", Object.fromEntries(changed)); }}>
+    <p><label>Service <select ...${field("sender")}><option value="">any</option>${PRESETS.map((name) => html`<option key=${name} value=${name}>${name}</option>`)}</select></label></p>
+    <p><label>Signature header <input ...${field("signature")} placeholder="the service's default" /></label></p>
+    <p><label>Delivery id <input ...${field("deliveryId")} placeholder="header:NAME or body:FIELD" /></label></p>
+    <p class="buttons"><button disabled=${lack !== "" || changed.length === 0} title=${lack}>Save</button></p>
+  </form>`;
 }
 
 function State({ hook: h }) {
@@ -71,7 +95,9 @@ function Terms({ hook: h }) {
 /** Asks first, because both lock the sender out. */
 function Changes({ button, act }) {
   const [asks, setAsks] = useState("");
+  const [own, setOwn] = useState("");
   if (!asks) return html`<p class="buttons">${button("New secret", () => setAsks("renew"))} ${button("Remove", () => setAsks("remove"))}</p>`;
   return html`<p role="alert">${asks === "renew" ? "Requests with the present secret will be refused at once." : "Its address ends for good. Its runs go on."}</p>
-    <p class="buttons">${button(asks === "renew" ? "Replace the secret" : "Remove the webhook", () => { setAsks(""); act(asks); })} <button onClick=${() => setAsks("")}>Keep</button></p>`;
+    ${asks === "renew" && html`<p><label>The sender's signing secret, if it makes its own <input type="password" autocomplete="off" value=${own} onInput=${(e) => setOwn(e.target.value.trim())} /></label></p>`}
+    <p class="buttons">${button(asks === "renew" ? "Replace the secret" : "Remove the webhook", () => { setAsks(""); setOwn(""); act(asks, asks === "renew" && own ? { secret: own } : {}); })} <button onClick=${() => setAsks("")}>Keep</button></p>`;
 }

@@ -1,0 +1,152 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/oklog/ulid/v2"
+)
+
+// TestSimWebhooks sends deliveries several times, also concurrently, while nodes crash, leaders
+// change and the webhooks are paused or rate limited. Each acknowledged delivery has exactly one run,
+// which all its acknowledgments name. Seeds are chosen as in TestSimNemesis.
+func TestSimWebhooks(t *testing.T) {
+	t.Parallel()
+	first, last := uint64(1), uint64(1)
+	if os.Getenv("COFLUX_SLOW") != "" {
+		last = 30
+	}
+	last = simEnv(t, "COFLUX_SIM_SEEDS", last)
+	if seed := simEnv(t, "COFLUX_SIM_SEED", 0); seed > 0 {
+		first, last = seed, seed
+	}
+	for seed := first; seed <= last && !t.Failed(); seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { webhooksRun(t, seed) })
+		})
+	}
+}
+
+// delivery is one event of a sender. Its name is the argument of its run.
+type delivery struct {
+	hook *state.Webhook
+	id   string // "" if the sender gives none
+	name string
+}
+
+// webhookSenders sends deliveries, and records the responses.
+type webhookSenders struct {
+	*nemesis
+	sending sync.WaitGroup
+
+	ackMu sync.Mutex
+	acks  map[string][]string // the acknowledged runs by the name of the delivery
+}
+
+func webhooksRun(t *testing.T, seed uint64) {
+	c := newSimCluster(t, 4)
+	c.encoded, c.short = seed%2 == 0, 3_000
+	c.programs = map[string]program{"hook": func(*simBody, string) (string, error) { return "done", nil }}
+	w := &webhookSenders{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, hurt: map[string]bool{}}, acks: map[string][]string{}}
+	defer c.stop()
+	c.grow(3)
+	workspace := w.led().store.View().WorkspaceByName("p", "w").ID
+	w.ask(&scheduler.RegisterManifests{Workspace: workspace, Modules: []scheduler.ModuleManifest{{Module: "m", Workflows: []scheduler.WorkflowDefinition{{Name: "hook", Definition: []byte("{}")}}}}})
+	var hooks []*state.Webhook
+	for _, perMinute := range []int{6000, 8} {
+		name := fmt.Sprint("h", perMinute)
+		w.ask(&scheduler.AddWebhook{Workspace: workspace, Name: name, Sealed: []byte("secret"), Terms: state.WebhookTerms{Module: "m", Target: "hook", PerMinute: perMinute}})
+		hooks = append(hooks, w.led().store.View().Webhook(workspace, name))
+	}
+
+	var sent []delivery
+	for round := range 12 {
+		for i, hook := range hooks { // both get the same ids
+			d := delivery{hook, fmt.Sprint(round), fmt.Sprintf(`"%d/%d"`, i, round)}
+			sent = append(sent, d)
+			for range 1 + w.rng.IntN(3) {
+				w.send(d)
+			}
+		}
+		w.send(sent[w.rng.IntN(len(sent))])
+		w.send(delivery{hooks[0], "", fmt.Sprintf(`"no id/%d"`, round)})
+		w.rest(20)
+		w.fault()
+		w.rest(1500)
+		if w.rng.IntN(6) == 0 {
+			for _, paused := range []bool{true, false} {
+				w.ask(&scheduler.ChangeWebhook{Workspace: workspace, Name: hooks[0].Name, Paused: &paused})
+				w.send(sent[len(sent)-2])
+				w.rest(300)
+			}
+		}
+	}
+	w.heal()
+	w.sending.Wait()
+	for _, d := range sent { // somebody redelivers everything
+		w.send(d)
+	}
+	w.sending.Wait()
+	w.quiesce()
+	w.checkRuns(workspace, sent)
+}
+
+// send delivers once in the background. Like the node that receives a request, it asks again under
+// the same request id if the leader does not answer. It gives up soon, and does not retry a refusal.
+func (w *webhookSenders) send(d delivery) {
+	rng := rand.New(rand.NewPCG(w.rng.Uint64(), 0))
+	w.sending.Go(func() {
+		time.Sleep(time.Duration(rng.IntN(20)) * time.Millisecond)
+		call := &scheduler.CallWebhook{RequestID: ulid.Make().String(), Webhook: d.hook.ID, Sealed: d.hook.Sealed, Delivery: d.id,
+			Module: "m", Target: "hook", Arguments: []state.Value{{Data: []byte(d.name)}}}
+		for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+			l := w.leader()
+			if l == nil {
+				continue
+			}
+			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+			reply, err := l.coord.Decide(ctx, call)
+			cancel()
+			if err != nil || rng.IntN(4) == 0 { // the reply is lost
+				continue
+			}
+			if reply.Err == nil {
+				w.ackMu.Lock()
+				w.acks[d.name] = append(w.acks[d.name], reply.Answer.RunID)
+				w.ackMu.Unlock()
+			} else if code := reply.Err.Code; code != scheduler.CodePaused && code != scheduler.CodeRateLimited {
+				w.t.Errorf("delivery %s: %v", d.name, reply.Err)
+			}
+			return
+		}
+	})
+}
+
+func (w *webhookSenders) checkRuns(workspace string, sent []delivery) {
+	v, runs := w.led().store.View(), map[string]string{}
+	for run := range v.RunsByWorkspace(workspace, 0, "") {
+		name := string(v.Step(state.StepID{Run: run.ID, Number: 1}).Arguments[0].Data)
+		if runs[name] != "" {
+			w.t.Errorf("delivery %s has the runs %s and %s", name, runs[name], run.ID)
+		}
+		runs[name] = run.ID
+	}
+	for name, acks := range w.acks {
+		for _, run := range acks {
+			if run != runs[name] {
+				w.t.Errorf("delivery %s was acknowledged with the run %q, but has %q", name, run, runs[name])
+			}
+		}
+	}
+	if len(w.acks) < len(sent)/2 {
+		w.t.Errorf("only %d of %d deliveries were acknowledged", len(w.acks), len(sent))
+	}
+}

@@ -1,0 +1,65 @@
+package webhook
+
+import (
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+)
+
+const (
+	// keyPrefix begins the secrets of Standard Webhooks (https://www.standardwebhooks.com), which
+	// GitLab's signatures follow. The rest is the key in base64.
+	keyPrefix   = "whsec_"
+	gitLabToken = "X-Gitlab-Token"
+)
+
+var errNoSecret = errors.New("the request has neither the secret nor a signature")
+
+// NewSecret returns a secret that suits all senders: it has the form that GitLab requires of a
+// signing token, and needs no escaping in a URL.
+func NewSecret() string {
+	for {
+		key := make([]byte, 32)
+		_, _ = rand.Read(key) // never fails
+		if text := base64.StdEncoding.EncodeToString(key); !strings.ContainsAny(text, "+/") {
+			return keyPrefix + text
+		}
+	}
+}
+
+// checkSecret authenticates a request that contains the secret itself.
+func checkSecret(r *http.Request, secret string) error {
+	token := r.Header.Get("Authorization")
+	if _, password, ok := r.BasicAuth(); ok && password != "" {
+		token = password
+	} else if scheme, rest, _ := strings.Cut(token, " "); strings.EqualFold(scheme, "Bearer") {
+		token = strings.TrimLeft(rest, " ")
+	}
+	err := errNoSecret
+	for _, given := range []struct{ place, value string }{
+		{"the header Authorization", token},
+		{"the header Authorization", r.Header.Get("Authorization")},
+		{"the header " + gitLabToken, r.Header.Get(gitLabToken)},
+		{"the address", r.URL.Query().Get("secret")},
+	} {
+		switch {
+		case given.value == "":
+		case equal(given.value, secret):
+			return nil
+		default:
+			err = fmt.Errorf("the secret in %s is wrong", given.place)
+		}
+	}
+	return err
+}
+
+// equal compares in constant time, without revealing the lengths either.
+func equal(a, b string) bool {
+	x, y := sha256.Sum256([]byte(a)), sha256.Sum256([]byte(b))
+	return hmac.Equal(x[:], y[:])
+}

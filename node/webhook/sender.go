@@ -1,0 +1,180 @@
+// Package webhook authenticates and parses the requests that other programs send to webhooks.
+package webhook
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Sender describes the requests of a webhook. The zero value accepts those of GitHub, GitLab, Gitea,
+// Jira and Standard Webhooks.
+type Sender struct {
+	// Preset is one of Presets, or "".
+	Preset string
+	// Signature is the header with a signature of the body. It overrides the preset.
+	Signature string
+	// ID says where the delivery id is: "header:NAME" or "body:FIELD.FIELD". It overrides the preset.
+	ID string
+}
+
+// preset is what a service's documentation says about its requests.
+type preset struct {
+	scheme
+	// ids are the places of the delivery id. The first one that a request has counts.
+	ids []string
+	// ownSecret is set if the service generates the secret, and accepts none from us.
+	ownSecret bool
+}
+
+const slack = "slack"
+
+var presets = map[string]preset{
+	"gitea":   {scheme: scheme{"X-Gitea-Signature", verifyBody}, ids: []string{"header:X-Gitea-Delivery"}},
+	"github":  {scheme: gitHubScheme, ids: []string{"header:X-GitHub-Delivery"}},
+	"gitlab":  {scheme: standardScheme},
+	"jira":    {scheme: jiraScheme, ids: []string{"header:X-Atlassian-Webhook-Identifier"}},
+	"shopify": {scheme: scheme{"X-Shopify-Hmac-Sha256", verifyBody}, ids: []string{"header:X-Shopify-Webhook-Id"}, ownSecret: true},
+	// Only events have an id. Slack never retries the rest, so the signature serves against replay.
+	slack:    {scheme: scheme{"X-Slack-Signature", verifySlack}, ids: []string{"body:event_id", "header:X-Slack-Signature"}, ownSecret: true},
+	"stripe": {scheme: scheme{"Stripe-Signature", verifyStripe}, ids: []string{"body:id"}, ownSecret: true},
+	"svix":   {scheme: scheme{"Svix-Signature", verifyStandard}, ids: []string{"header:Svix-Id"}, ownSecret: true},
+}
+
+// Presets returns the names of the presets in alphabetical order.
+func Presets() []string { return slices.Sorted(maps.Keys(presets)) }
+
+// MakesSecret reports whether the sender generates the secret itself.
+func (s Sender) MakesSecret() bool { return presets[s.Preset].ownSecret }
+
+var (
+	headerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,100}$`)
+	fieldPath  = regexp.MustCompile(`^[^.\s]{1,100}(\.[^.\s]{1,100}){0,9}$`)
+)
+
+// IsHeaderName reports whether name is valid as the name of a header.
+func IsHeaderName(name string) bool { return headerName.MatchString(name) }
+
+// IsIDPlace reports whether place is valid as Sender.ID.
+func IsIDPlace(place string) bool {
+	kind, name, _ := strings.Cut(place, ":")
+	return kind == "header" && IsHeaderName(name) || kind == "body" && fieldPath.MatchString(name)
+}
+
+// IsCredential reports whether a header may carry the secret or a signature.
+func (s Sender) IsCredential(header string) bool {
+	all := []string{"Authorization", "Proxy-Authorization", "Cookie", gitLabToken, gitHubScheme.header, jiraScheme.header, standardScheme.header,
+		presets[s.Preset].header, s.Signature}
+	return slices.ContainsFunc(all, func(name string) bool { return strings.EqualFold(name, header) })
+}
+
+// scheme returns the scheme by which a request is verified. A configured sender has only one:
+// otherwise a signature over a timestamp and a body could be replayed as that of a longer body.
+func (s Sender) scheme(h http.Header) scheme {
+	switch {
+	case s.Signature != "":
+		return scheme{s.Signature, verifyBody}
+	case s.Preset != "":
+		return presets[s.Preset].scheme
+	case h.Get(standardScheme.header) != "":
+		return standardScheme
+	case h.Get(gitHubScheme.header) == "" && strings.HasPrefix(h.Get(jiraScheme.header), "sha256="):
+		return jiraScheme
+	}
+	return gitHubScheme
+}
+
+// Authenticate checks that the sender of a request knows the secret. It calls body only to verify a
+// signature. The error is that of body, or a sentence that repeats nothing of the request.
+func (s Sender) Authenticate(r *http.Request, secret string, now time.Time, body func() ([]byte, error)) error {
+	err := checkSecret(r, secret)
+	if err == nil { // whatever its signature is: some senders always sign, with a key of their own
+		return nil
+	}
+	scheme := s.scheme(r.Header)
+	value := r.Header.Get(scheme.header)
+	if value == "" {
+		return s.explainUnsigned(r.Header, scheme, err)
+	}
+	data, err := body()
+	if err != nil {
+		return err
+	}
+	return scheme.verify(signed{Header: r.Header, name: scheme.header, value: value, body: data, secret: secret, now: now})
+}
+
+// explainUnsigned returns the error for a request without the expected signature. cause is that of
+// checkSecret.
+func (s Sender) explainUnsigned(h http.Header, expected scheme, cause error) error {
+	if cause != errNoSecret {
+		return cause
+	}
+	if s.Preset+s.Signature != "" {
+		return fmt.Errorf("%w in %s", cause, expected.header)
+	}
+	for _, name := range Presets() {
+		if p := presets[name]; p.ownSecret && h.Get(p.header) != "" {
+			return fmt.Errorf("the request is signed in %s, which needs 'coflux webhooks update --sender %s'", p.header, name)
+		}
+	}
+	return cause
+}
+
+// Delivery is an authenticated request.
+type Delivery struct {
+	// ID is a short string that is the same for a redelivery, or "" if the sender gives no id.
+	ID string
+	// Ping is set if the sender only tests the URL. Slack then expects Challenge in the response.
+	Ping      bool
+	Challenge string
+}
+
+// defaultIDs are the places of the delivery id for all senders. A signed id comes first.
+var defaultIDs = []string{"header:Webhook-Id", "header:Idempotency-Key", "header:X-GitHub-Delivery"}
+
+// Identify returns the id and the kind of a request. It fails if Sender.ID names a place in which
+// the request has no id, because every redelivery would then start another run.
+func (s Sender) Identify(h http.Header, data []byte) (Delivery, error) {
+	if h.Get("X-GitHub-Event") == "ping" && s.Preset != slack {
+		return Delivery{Ping: true}, nil
+	}
+	request := newLookup(s, h, data)
+	if s.Preset == slack && request.value("body:type") == "url_verification" {
+		return Delivery{Ping: true, Challenge: request.value("body:challenge")}, nil
+	}
+	places := slices.Concat(presets[s.Preset].ids, defaultIDs)
+	if s.ID != "" {
+		places = []string{s.ID}
+	}
+	for _, place := range places {
+		if id := request.value(place); id != "" {
+			return Delivery{ID: digest(id)}, nil
+		}
+	}
+	if s.ID != "" {
+		return Delivery{}, cmp.Or(request.err, fmt.Errorf("the request has no delivery id in %s", s.ID))
+	}
+	return Delivery{}, nil
+}
+
+// IsCertificateCheck reports whether a request is Slack's check of the TLS certificate, which need
+// not be signed, and expects an empty response.
+func (s Sender) IsCertificateCheck(h http.Header, body func() ([]byte, error)) bool {
+	if s.Preset != slack || !isForm(h) {
+		return false
+	}
+	data, err := body()
+	return err == nil && len(data) < 1000 && newLookup(s, h, data).value("body:ssl_check") == "1"
+}
+
+// NeedsOK reports whether the sender takes any other status than 200 for a failure.
+func (s Sender) NeedsOK() bool { return s.Preset == slack || s.Preset == "jira" }
+
+// ShowsResponse reports whether the sender shows the response to a person, as Slack does for slash
+// commands and interactions.
+func (s Sender) ShowsResponse(h http.Header) bool { return s.Preset == slack && isForm(h) }
