@@ -115,9 +115,15 @@ def _table(name: str, headings: Headings, first: _Record, records: Iterator[_Rec
     return table
 
 
+def _spans_lines(record: _Record) -> bool:
+    text = record.text.rstrip("\r\n")
+    return "\n" in text or "\r" in text
+
+
 def _has_stray_quote(record: _Record, field: re.Pattern[str], separator: str, width: int) -> bool:
     """Reports whether a quotation mark that is not closed properly has swallowed other cells."""
-    if '"' not in record.text:
+    quotes = record.text.count('"')
+    if not quotes or quotes % 2 == 0 and len(record.cells) >= width and not _spans_lines(record):
         return False
     for found in field.finditer(record.text):
         quoted = found["quoted"]
@@ -133,10 +139,9 @@ def _lines_as_rows(record: _Record, separator: str, width: int) -> list[list[str
 
     Two stray quotation marks can form a valid cell, as in `"Big box,1` above `Screen 24",2`.
     """
-    text = record.text.rstrip("\r\n")
-    if width == 1 or "\n" not in text and "\r" not in text:
+    if width == 1 or len(record.cells) > width or not _spans_lines(record):
         return []
-    lines = [line.split(separator) for line in _LINE_BREAK.split(text) if line]
+    lines = [line.split(separator) for line in _LINE_BREAK.split(record.text) if line]
     return lines if len(lines) > 1 and all(len(line) == width for line in lines) else []
 
 

@@ -90,6 +90,7 @@ def read(name: str, data: bytes, encoding: str | None, columns: Sequence[str], p
         raise ValueError(f"Row {damaged[0]} of {name} has a character that is not valid {label}, in {quote(damaged[1])}: type it again, and {_SAVE_AS}.")
     if known:
         return None
+    del table  # frees its rows before the next reading
     table = parse(_decode(data, _WESTERN))
     if table is not None:
         return _check_western(name, data, table, parse)

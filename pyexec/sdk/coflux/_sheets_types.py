@@ -7,8 +7,9 @@ column's format is the one that fits all its values. If several fit and disagree
 from __future__ import annotations
 
 import contextlib
+import math
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from typing import Any
@@ -19,6 +20,7 @@ from coflux._sheets_table import Table, quote
 Readings = dict[str, Any]
 _ANY = ""
 
+_NUMBER_TYPES: tuple[Any, ...] = (Decimal, float, int)
 _CURRENCY = re.compile(r"(?:US|[ACR])?\$|[€£¥₹₩₽₺₪]|EUR|USD|GBP|CHF|JPY|CNY|CAD|AUD|SEK|NOK|DKK|PLN|CZK|HUF|INR|BRL|zł|Kč|kr\.?|Fr\.")
 _SIGNED = re.compile(r"\((?P<parentheses>.+)\)|(?P<sign>[-+]?) *(?P<plain>.*[^-])|(?P<trailing>.+)-")
 _NUMBERS = {
@@ -28,7 +30,8 @@ _NUMBERS = {
     )
     for point, group, indian in [(".", ",", r"|[1-9]\d?(?:,\d\d)+,\d{3}"), (",", ".", "")]
 }
-_PLAIN_SIGNS = str.maketrans("−–’\xa0\u202f\u2009", "--'   ")
+_PLAIN_SIGNS = str.maketrans("−–’\xa0\u202f\u2009０１２３４５６７８９．，－／：", "--'   0123456789.,-/:")
+_TOTAL = re.compile(r"\b(?:tota+l|sum|som|gesamt|celkem|razem|итог|合計|合计)", re.IGNORECASE)
 
 _MONTHS = "january february march april may june july august september october november december".split()
 _TIME = r"(?P<hour>\d\d?):(?P<minute>\d\d)(?::(?P<second>\d\d)(?:[.,](?P<fraction>\d+))?)? ?(?P<half>[AP]M)? ?(?P<zone>Z|UTC|[-+]\d\d(?::?[0-5]\d)?)?"
@@ -45,7 +48,7 @@ def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
         return ValueError(f"Row {number} of {table.source} has {quote(values[number])} in the column {column}, {problem}.")
 
     if kind in _TYPES:
-        if kind in (Decimal, float, int):
+        if kind in _NUMBER_TYPES:
             _check_one_currency(values, refuse)
         converted = _in_one_format(values, *_TYPES[kind], refuse)
         if _TYPES[kind][0] in (_dates, _datetimes) and (short := next((number for number, value in values.items() if _has_short_year(value)), None)):
@@ -62,6 +65,20 @@ def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
                 raise refuse(number, "which is not a valid value there") from error
     for number, value in converted.items():
         table.rows[number][column] = value
+
+
+def warn_about_total(table: Table, columns: Iterable[str]) -> None:
+    """Warns if the last row adds up a converted column, because a sum would count it twice."""
+    if len(table.rows) < 3:
+        return
+    *others, (number, last) = table.rows.items()
+    if not any(cell is None or isinstance(cell, str) and _TOTAL.search(cell) for cell in last.values()):
+        return
+    for column in columns:
+        amounts = [float(row[column]) for _, row in others if type(row[column]) in _NUMBER_TYPES]
+        if len(amounts) > 1 and type(last[column]) in _NUMBER_TYPES and last[column] and math.isclose(sum(amounts), last[column]):
+            table.warnings.append(f"Row {number} of {table.source} looks like a total, and was read like any other row: check that it is not counted twice.")
+            return
 
 
 def _in_one_format(values: dict[int, Any], read: Callable[[Any], Readings], noun: str, refuse: Callable[[int, str], ValueError]) -> dict[int, Any]:

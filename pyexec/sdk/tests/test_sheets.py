@@ -158,8 +158,8 @@ class Encodings(Case):
 @unittest.skipUnless(importlib.util.find_spec("chardet"), "needs chardet")
 class Detection(Case):
     def test_enough_text_is_read_with_a_warning(self) -> None:
-        if int(importlib.import_module("chardet").__version__.partition(".")[0]) < 7:
-            self.skipTest("needs chardet 7")
+        if [*map(int, importlib.import_module("chardet").__version__.split(".")[:2])] < [7, 8]:
+            self.skipTest("needs chardet 7.8")
         for names, encoding in [(POLISH, "cp1250"), (RUSSIAN, "cp1251")]:
             self.assertEqual(self.values(table(names, encoding), "name", warns=f"guessed \\({encoding}\\)"), [(name,) for name in names.split("|")])
 
@@ -181,7 +181,7 @@ class Types(Case):
             (Decimal, "1,200|1,200,300|12,34,567.5", [Decimal(1200), Decimal(1200300), Decimal("1234567.5")]),
             (float, "1\xa0234,5|−5|5-|(1,5)|0,125|+,5|1E-3", [1234.5, -5.0, -5.0, -1.5, 0.125, 0.5, 0.001]),
             (float, "CHF 1'234.50|-CHF 2|3 CHF|(CHF 4)", [1234.5, -2.0, 3.0, -4.0]),
-            (int, "1.200|007|3,00", [1200, 7, 3]),
+            (int, "1.200|007|3,00|１２", [1200, 7, 3, 12]),
             (date, "01/02/2026|31/12/2026|2026-12-31", [first, last, last]),
             (date, "02/01/2026|12/31/2026 11:00 PM", [first, last]),
             (date, "1.2.2026|20261231|31-Dec-2026|December 31, 2026", [first, last, last, last]),
@@ -196,6 +196,10 @@ class Types(Case):
 
     def test_years_with_two_digits(self) -> None:
         self.assertEqual(self.values(column("31.12.26"), types={"amount": date}, warns="row 2 is in 2026"), [("x", date(2026, 12, 31))])
+
+    def test_a_total_is_kept_with_a_warning(self) -> None:
+        for label, warns in [("Total", "Row 4 .* looks like a total"), ("", "Row 4"), ("c", "")]:
+            self.assertEqual(len(self.values(f"name;amount\na;0,1\nb;0,2\n{label};0,3\n", types={"amount": float}, warns=warns)), 3)
 
     def test_what_does_not_fit_is_refused_with_its_row(self) -> None:
         for kind, cells, sentence in [
