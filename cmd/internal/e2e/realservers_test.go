@@ -195,7 +195,7 @@ func (o *runOutcomes) expect(more ...string) {
 	await(o.m.t, patience, o.difference)
 }
 
-// expectNoMore checks the runs again after a later poll of the workflow's trigger has ended.
+// expectNoMore checks the runs again after two more polls of a trigger have ended.
 func (o *runOutcomes) expectNoMore(trigger string) {
 	o.m.t.Helper()
 	polls := map[string]bool{}

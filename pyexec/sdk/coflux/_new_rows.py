@@ -21,8 +21,9 @@ import re
 import struct
 import sys
 import time
+import uuid
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -39,6 +40,12 @@ MIN_WINDOW, MAX_WINDOW = 1_000, 100_000
 
 # The rows below the window are counted in up to MAX_BANDS ranges of about BAND_ROWS each.
 MAX_BANDS, BAND_ROWS = 4, 25_000
+
+# Large rows and binary values are stored and replicated one by one, as blobs. A poll stops early
+# once it has this many blobs or bytes, or it could time out and never get past a backlog.
+MAX_BLOBS, MAX_BYTES = 1_000, 100_000_000
+_BLOB_SIZE = 2_000
+_INLINE = (type(None), int, float, str, list, dict, decimal.Decimal, uuid.UUID, datetime.date, datetime.time, datetime.timedelta)
 
 # SQLite before 3.32 allows 999 parameters in a statement, and Oracle 1,000 items in a list.
 _MAX_PARAMETERS = 500
@@ -174,7 +181,8 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
     wanted = unknown[-MIN_WINDOW:] if skip else unknown[: spec.max_per_poll]
     rows = table.rows({digest: window[digest] for digest in wanted})
     found: list[Any] = []
-    for digest, row in rows.items():
+    blobs = size = 0
+    for digest, row in rows:
         content = _digest(row.values())[:4]
         # A row that returns unchanged was hidden by a reload or a lagging replica. With other
         # content, it is another row with a reused id.
@@ -182,6 +190,11 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
             found.append(row)
         entries[digest] = _Entry(content, now)
         top = window[digest][0] if top is None else max(top, window[digest][0])
+        row_size = sum(len(cell if isinstance(cell, bytes) else str(cell)) for cell in row.values())
+        blobs += (row_size > _BLOB_SIZE) + sum(not isinstance(cell, _INLINE) for cell in row.values())
+        size += row_size
+        if not skip and (blobs >= MAX_BLOBS or size >= MAX_BYTES):
+            break
 
     found += _recount(spec, table, bands)
     lowest = bands[0][0] if bands else floor
@@ -319,24 +332,26 @@ class _Table:
     def count(self, above: Any, up_to: Any) -> int:
         return int(self._select("count(*)", *self._range(above, up_to))[0][0])
 
-    def rows(self, keys: dict[bytes, tuple[Any, ...]]) -> dict[bytes, dict[str, Any]]:
-        """Returns the rows with these keys in the same order, except for those deleted meanwhile."""
-        width, found = len(self._spec.columns), {}
-        values = list(dict.fromkeys(key[0] for key in keys.values()))
-        for start in range(0, len(values), _MAX_PARAMETERS):
-            chunk = values[start : start + _MAX_PARAMETERS]
-            placeholders = ", ".join("\0" * len(chunk))
-            rows = self._select(f"{self._key}, q.*", f"{self._order_by} IN ({placeholders})", chunk)
+    def rows(self, keys: dict[bytes, tuple[Any, ...]]) -> Iterator[tuple[bytes, dict[str, Any]]]:
+        """Yields the rows with these keys in the same order, except for those deleted meanwhile."""
+        width, digests, lost = len(self._spec.columns), list(keys), []
+        for start in range(0, len(digests), _MAX_PARAMETERS):
+            chunk = digests[start : start + _MAX_PARAMETERS]
+            values = list(dict.fromkeys(keys[digest][0] for digest in chunk))
+            placeholders = ", ".join("\0" * len(values))
+            rows = self._select(f"{self._key}, q.*", f"{self._order_by} IN ({placeholders})", values)
             columns = [column[0] for column in self._cursor.description][width:]
             if len(set(columns)) < len(columns):
                 raise ValueError(f"the query has several columns with the same name: {', '.join(columns)}. Rename them with AS")
-            for row in rows:
-                if (digest := _digest(row[:width])) in keys:
-                    cells = (bytes(cell) if isinstance(cell, memoryview) else cell for cell in row[width:])
-                    found[digest] = dict(zip(columns, cells))
-        if lost := [digest for digest in keys if digest not in found]:
+            found = {_digest(row[:width]): row[width:] for row in rows}
+            for digest in chunk:
+                if digest in found:
+                    cells = (bytes(cell) if isinstance(cell, memoryview) else cell for cell in found[digest])
+                    yield digest, dict(zip(columns, cells))
+                else:
+                    lost.append(digest)
+        if lost:
             self._check_deleted(lost)
-        return {digest: found[digest] for digest in keys if digest in found}
 
     def _check_deleted(self, lost: list[bytes]) -> None:
         """Refuses a column whose values change on the way back, such as MySQL's FLOAT."""

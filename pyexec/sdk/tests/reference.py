@@ -145,7 +145,7 @@ def fields(node: ast.ClassDef) -> list[tuple[str, str, str]]:
             default = each.value
             if isinstance(default, ast.Call):  # field(default=..., kw_only=True)
                 options = {keyword.arg: keyword.value for keyword in default.keywords}
-                default = options.get("default")
+                default = options.get("default") or (ast.Name("...") if "default_factory" in options else None)
                 if not starred and "kw_only" in options:
                     starred = True
                     out.append(("*", "", ""))

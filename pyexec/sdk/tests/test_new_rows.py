@@ -38,7 +38,7 @@ class Case(unittest.TestCase):
     def connect(self) -> sqlite3.Connection:
         return sqlite3.connect(self.uri, uri=True, isolation_level=None)
 
-    def insert(self, *ids: Any, item: str = "tea", at: str | None = None) -> None:
+    def insert(self, *ids: Any, item: Any = "tea", at: str | None = None) -> None:
         self.db.executemany("insert into orders values (?, ?, ?)", [(id, item, at) for id in ids])
 
     def poll(self, source: str = "orders", **options: Any) -> list[Any]:
@@ -88,6 +88,12 @@ class Finding(Case):
             self.assertEqual(self.poll(max_per_poll=25), list(range(start, start + 50, 2)))
             self.assertLessEqual(len(self.state["window"]), 40 * _new_rows._PACKED.size)
             self.assertLessEqual(len(self.state["bands"]), _new_rows.MAX_BANDS)
+
+    def test_large_and_binary_rows_end_a_poll_early(self) -> None:
+        self.patch(MAX_BLOBS=2)
+        for id, item in enumerate([b"a", "b", "c" * 5000, b"d"], 1):
+            self.insert(id, item=item)
+        self.assertEqual([self.poll(), self.poll()], [[1, 2, 3], [4]])
 
     def test_a_row_beyond_the_limit_is_reported_once(self) -> None:
         self.patch(MIN_WINDOW=2)
