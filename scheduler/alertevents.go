@@ -162,7 +162,7 @@ func (w *watcher) look(conditions bool) {
 		kind string
 		find func(since int64, found map[string]AlertEvent)
 	}{
-		{AlertMissed, w.pausedSchedules}, {AlertMissed, w.strandedSchedules}, {AlertMissed, w.troubledTriggers},
+		{AlertMissed, w.pausedSchedules}, {AlertMissed, w.strandedSchedules}, {AlertMissed, w.troubledTriggers}, {AlertMissed, w.overdueTriggers},
 		{AlertQuestion, w.questions}, {AlertNode, w.silentNodes}, {AlertNode, w.faults}, {AlertDisk, w.fullDisks},
 	} {
 		if w.wants(find.kind) {

@@ -85,6 +85,9 @@ func (r *NoteFound) decide(d *decision) (Answer, error) {
 		if err := r.remember(d, &t); err != nil {
 			return Answer{}, err
 		}
+		if t.Staged > 0 {
+			d.arrived(&t)
+		}
 		t.Look, t.Waiting, t.Staging, t.Staged = r.Look, t.Staged, "", 0
 		t.Version++
 	}
@@ -137,6 +140,7 @@ func (d *decision) followRuns(last *state.Execution) {
 				a.Argument = *result.Value
 			}
 			t.Waiting++
+			d.arrived(&t)
 			d.Put(a)
 			d.Put(&t)
 		}
@@ -252,6 +256,9 @@ func (d *decision) startArrival(t *state.Trigger, a *state.Arrival) error {
 	}
 	t.Waiting--
 	t.Started++
+	root := *d.Execution(state.ExecutionID{Run: run, Step: 1, Attempt: 1})
+	root.Order = t.Started
+	d.Put(&root)
 	t.Past = append(slices.Clone(t.Past[max(0, len(t.Past)+1-maxTriggered):]), state.Triggered{At: d.now, Run: run, What: a.What})
 	return nil
 }

@@ -217,6 +217,11 @@ func (r *DeleteCalendar) decide(d *decision) (Answer, error) {
 		err.Hint = "first change or delete the schedules that name it"
 		return Answer{}, err
 	}
+	for t := range d.AllTriggers() {
+		if t.Source.Calendar == r.Name && !t.Removed && !d.archived(t.Workspace) {
+			return Answer{}, refuse(CodeBadRequest, "calendar %s is in use: expect= of trigger %s in workspace %s follows it", r.Name, t.Name(), d.Workspace(t.Workspace).Name)
+		}
+	}
 	d.Delete(c)
 	d.noted(r.RequestID, noRun)
 	return Answer{}, nil

@@ -46,6 +46,10 @@ type Deploy struct {
 	Script bool `codec:",omitempty"`
 	// Repair as in state.DeployedVersion.
 	Repair bool `codec:",omitempty"`
+	// If a trigger looks renamed, CarryOver gives it the state of the old one. Otherwise it starts
+	// afresh, or with ConfirmRenames the request is refused.
+	ConfirmRenames bool `codec:",omitempty"`
+	CarryOver      bool `codec:",omitempty"`
 }
 
 func (r *Deploy) decide(d *decision) (Answer, error) {
@@ -94,7 +98,7 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 	for _, m := range gone {
 		modules = append(modules, ModuleManifest{Module: m})
 	}
-	if err := d.registerAll(r.Workspace, modules, "", in.Base != ""); err != nil {
+	if err := d.registerAll(r.Workspace, modules, registration{paused: in.Base != "", confirmRenames: r.ConfirmRenames, carryOver: r.CarryOver}); err != nil {
 		return Answer{}, err
 	}
 	d.noted(r.RequestID, strconv.Itoa(version.Number))

@@ -20,6 +20,8 @@ var harmless = map[string]string{
 	"submit_step Replay":  "it is only set when every node supports the history",
 	"suspend Replays":     "the next attempt calls failed steps again, as it did in that version",
 
+	"deploy ConfirmRenames": "a renamed trigger starts afresh, as it did in that version",
+
 	"submit_input Alias":         "the question is found by its ordinary key alone, as before",
 	"submit_step CanonicalEqual": "the call is found by its ordinary key alone, as before",
 }

@@ -61,28 +61,31 @@ func (r *RegisterManifests) decide(d *decision) (Answer, error) {
 	if err := d.notDeployed(workspace, r.Modules); err != nil {
 		return Answer{}, err
 	}
-	if err := d.registerAll(workspace, r.Modules, node, r.PauseSchedules || in.Base != ""); err != nil {
+	if err := d.registerAll(workspace, r.Modules, registration{node: node, paused: r.PauseSchedules || in.Base != ""}); err != nil {
 		return Answer{}, err
 	}
 	d.noted(r.RequestID, workspace)
 	return Answer{WorkspaceID: workspace}, nil
 }
 
-// registerAll registers modules for a node, or for a person (node ""), with the schedules, triggers and alerts of the newest versions. New schedules and triggers may
-// begin paused.
-func (d *decision) registerAll(workspace string, modules []ModuleManifest, node string, paused bool) error {
+// registerAll registers modules, with the schedules, triggers and alerts of the newest versions.
+func (d *decision) registerAll(workspace string, modules []ModuleManifest, how registration) error {
+	var newest []ModuleManifest
 	for _, m := range modules {
 		d.register(workspace, m)
-		if !d.newest(workspace, m, node) {
+		if !d.newest(workspace, m, how.node) {
 			continue
 		}
 		d.declareAlerts(workspace, m)
-		if err := d.declare(workspace, m, paused); err != nil {
+		if err := d.declare(workspace, m, how.paused); err != nil {
 			return err
 		}
-		d.declareTriggers(workspace, m, paused)
+		newest = append(newest, m)
 	}
-	if node != "" { // it registers module by module, so a circle may be gone with the next one
+	if err := d.declareTriggers(workspace, newest, how); err != nil {
+		return err
+	}
+	if how.node != "" { // it registers module by module, so a circle may be gone with the next one
 		return nil
 	}
 	return d.noCircles(workspace, modules)

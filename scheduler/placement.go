@@ -414,7 +414,7 @@ func (p *placer) choose(among []*candidate, wants demand, beside bool) (best *ca
 		break
 	}
 	var short []*candidate // of memory
-	for _, c := range among {
+	for _, c := range p.seeing(among, e) {
 		if !c.takes(e) || best != nil && !c.before(best, e, avoid) {
 			continue
 		}
@@ -507,6 +507,7 @@ func (h queueHeap) Less(i, j int) bool {
 	return cmp.Or(
 		cmp.Compare(h[i].turn, h[j].turn),
 		cmp.Compare(a.Turn(0), b.Turn(0)), // of one target
+		cmp.Compare(a.Order, b.Order),
 		cmp.Compare(a.Run, b.Run), cmp.Compare(a.Step, b.Step), cmp.Compare(a.Attempt, b.Attempt),
 	) < 0
 }

@@ -12,6 +12,8 @@ type Soft struct {
 	Holds func(session, execution string) bool
 	// Silence is for how many milliseconds nothing was heard of a session. Nil = all are in contact.
 	Silence func(session string) int64
+	// Visibility reports whether a session sees the directories of a file trigger. Nil = all do.
+	Visibility func(t *state.Trigger, session string) Visibility
 }
 
 // SoftSession is one reachable agent.

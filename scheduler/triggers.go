@@ -7,37 +7,6 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// declareTriggers adds, changes and removes triggers, so that a module has those that its code declares. A trigger keeps its memory whatever changes, so
-// that new code starts nothing twice. New ones may begin paused.
-func (d *decision) declareTriggers(workspace string, m ModuleManifest, paused bool) {
-	declared := map[string]bool{}
-	for _, w := range m.Workflows {
-		declared[w.Name] = w.Trigger != nil
-	}
-	for _, old := range slices.Collect(d.DeclaredTriggers(workspace, m.Module)) {
-		if !old.Removed && !declared[old.Target] {
-			t := *old
-			t.Removed, t.Trouble = true, ""
-			d.Put(&t)
-		}
-	}
-	for _, w := range m.Workflows {
-		if w.Trigger == nil {
-			continue
-		}
-		t := &state.Trigger{Workspace: workspace, Module: m.Module, Target: w.Name, Paused: paused}
-		if old := d.Trigger(workspace, t.Name()); old != nil {
-			if !old.Removed && old.Source.Digest() == w.Trigger.Digest() {
-				continue
-			}
-			*t = *old
-		}
-		t.Source, t.Removed, t.Trouble = *w.Trigger, false, ""
-		outdate(t)
-		d.Put(t)
-	}
-}
-
 // noCircles refuses modules with workflows that would start each other for ever.
 func (d *decision) noCircles(workspace string, modules []ModuleManifest) error {
 	for _, m := range modules {
@@ -89,14 +58,17 @@ func NoTrigger(name string) *Error {
 }
 
 // onTrigger changes a copy of a trigger, once for each request id.
-func (d *decision) onTrigger(requestID, workspace, name string, change func(*state.Trigger)) (Answer, error) {
+func (d *decision) onTrigger(requestID, workspace, name string, change func(*state.Trigger) error) (Answer, error) {
 	return d.change(requestID, workspace, func(*state.Workspace) error {
 		old := d.Trigger(workspace, name)
 		if old == nil || old.Removed {
 			return NoTrigger(name)
 		}
 		t := *old
-		if change(&t); !state.Equal(old, &t) {
+		if err := change(&t); err != nil {
+			return err
+		}
+		if !state.Equal(old, &t) {
 			d.Put(&t)
 		}
 		return nil
@@ -111,14 +83,20 @@ type PauseTrigger struct {
 }
 
 func (r *PauseTrigger) decide(d *decision) (Answer, error) {
-	return d.onTrigger(r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) {
+	return d.onTrigger(r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
 		if t.Paused == !r.Resume {
-			return
+			return nil
+		}
+		if r.Resume && t.Successor != "" {
+			if err := d.takeBack(t); err != nil {
+				return err
+			}
 		}
 		t.Paused, t.PausedBy, t.Reason, t.Trouble = !r.Resume, "", "", ""
 		if t.Paused {
 			t.PausedBy = d.author()
 		}
+		return nil
 	})
 }
 
@@ -128,10 +106,11 @@ type ForgetTrigger struct {
 }
 
 func (r *ForgetTrigger) decide(d *decision) (Answer, error) {
-	return d.onTrigger(r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) {
+	return d.onTrigger(r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
 		outdate(t)
 		t.Untidy = t.Untidy || t.Waiting > 0
 		t.Memory, t.Waiting, t.Look = nil, 0, state.Forgotten
+		return nil
 	})
 }
 
@@ -141,10 +120,11 @@ type NoteTrouble struct {
 }
 
 func (r *NoteTrouble) decide(d *decision) (Answer, error) {
-	return d.onTrigger("", r.Workspace, r.Name, func(t *state.Trigger) {
+	return d.onTrigger("", r.Workspace, r.Name, func(t *state.Trigger) error {
 		if t.Active() {
 			t.Trouble = line(r.Trouble)
 		}
+		return nil
 	})
 }
 

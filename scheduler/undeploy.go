@@ -61,7 +61,7 @@ func (d *decision) undeploy(old *state.Deployment) error {
 		modules = append(modules, ModuleManifest{Module: m})
 	}
 	d.Delete(old)
-	return d.registerAll(old.Workspace, modules, "", false)
+	return d.registerAll(old.Workspace, modules, registration{})
 }
 
 // makeRoom lets a workspace have one more deployment. If it has as many as are possible, the script goes that nothing needs and that was deployed first.

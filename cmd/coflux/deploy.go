@@ -39,6 +39,9 @@ One node imports the modules before the new version becomes the current one. If 
 runs use the new version. Runs that have begun keep theirs.
 
 If the current version is a repair by 'coflux fix --done' that your files lack, the command warns, and asks on a terminal.
+
+The command lists the triggers that it adds and removes. If one looks renamed, it asks on a terminal whether to carry over its state and pause.
+Without a terminal it warns, and the trigger starts afresh unless you give --carry-over.
 `
 
 // deployOptions send a project to all nodes.
@@ -48,14 +51,15 @@ type deployOptions struct {
 	watch         bool
 	script        bool // by 'coflux run'
 	repair        bool // by 'coflux fix --done'
-	yes           bool
-	last          int // the version that --watch has deployed
+	renameOptions
+	last int // the version that --watch has deployed
 }
 
 func (o *deployOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.name, "name", "", "call the deployment `NAME`, instead of what the project is called")
 	f.BoolVar(&o.replace, "replace", false, "take over modules that another deployment, or a node by itself, serves; new runs use yours")
-	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask before a repair by 'coflux fix' is undone")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask before a repair by 'coflux fix' is undone, or about renamed triggers")
+	o.renameOptions.AddFlags(f)
 	f.BoolVar(&o.watch, "watch", false, "deploy again whenever a file changes, until Ctrl-C")
 	f.StringVar(&o.maxSize, "max-size", "100MB", "allow so many bytes, `SIZE`, of files")
 }
@@ -74,6 +78,7 @@ type deployment struct {
 	Nodes       map[string]string `json:"nodes"` // "" or why the node does not have it
 	Unmet       []string          `json:"unmet"` // what targets need and no node has
 	Changed     bool              `json:"changed"`
+	Triggers    *triggerChanges   `json:"triggers,omitempty"`
 }
 
 func (o *deployOptions) run(ctx context.Context, a *app, args []string) error {
@@ -178,9 +183,14 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 		if err := store(ctx, c, p.bundle.Key, p.bundle.Content); err != nil {
 			return nil, err
 		}
-		show("a node is importing " + strings.Join(p.modules, ", ") + ", and gives up after 10 minutes")
 		d.Changed = true
-		d.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.name, Bundle: p.bundle.Key, Modules: p.modules, Environment: spec, Expects: current.Version, Replace: o.replace, Script: o.script, Repair: o.repair})
+		d.Triggers, err = o.introduce(ctx, a, c, workspace, func(renames client.Renames) (err error) {
+			show("a node is importing " + strings.Join(p.modules, ", ") + ", and gives up after 10 minutes")
+			defer show("")
+			d.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.name, Bundle: p.bundle.Key, Modules: p.modules, Environment: spec,
+				Expects: current.Version, Replace: o.replace, Script: o.script, Repair: o.repair, Renames: renames})
+			return err
+		})
 		if now := overtaker(ctx, c, workspace, p.name, err); p.is(now, spec) {
 			d.Deployed, d.Changed, err = client.Deployed{Name: p.name, Version: now.Version}, false, nil
 		}

@@ -87,10 +87,14 @@ func versionRow(name string, d client.Deployment, v client.DeploymentVersion) []
 }
 
 // rollbackOptions go back to an older version.
-type rollbackOptions struct{ to int }
+type rollbackOptions struct {
+	to int
+	renameOptions
+}
 
 func (o *rollbackOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.to, "to", 0, "go back to this `VERSION`; if not given: the newest whose code differs from the current one")
+	o.renameOptions.AddFlags(f)
 }
 
 func (o *rollbackOptions) run(ctx context.Context, a *app, args []string) error {
@@ -106,7 +110,11 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, args []string) error 
 	if !known {
 		return &hintError{errors.New("there is no deployment " + args[0] + " in this workspace"), "'coflux deployments' lists them"}
 	}
-	now, err := c.Rollback(ctx, id, args[0], o.to, d.Version)
+	var now client.Deployed
+	_, err = o.introduce(ctx, a, c, id, func(renames client.Renames) (err error) {
+		now, err = c.RollbackWith(ctx, id, args[0], o.to, d.Version, renames)
+		return err
+	})
 	if err != nil {
 		return err
 	}

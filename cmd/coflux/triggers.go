@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ const triggersHelp = `A trigger starts its workflow when something happens. The 
   @workflow(on=new_tickets)               a function with @trigger(every="1m")
 `
 
-const forgetHelp = `The trigger forgets which files or things it has seen, and drops those that wait for their runs. At its next look, all that is
+const forgetHelp = `The trigger forgets which files or things it has seen, and drops those that wait for their runs. At its next poll, all that is
 there gets a run again, also with existing=False, except for new_mail and new_rows. Pause it first, and use 'coflux triggers test', to
 see how much that is.
 `
@@ -33,15 +34,16 @@ func triggerCommands() []command {
 		return func() options { return &triggerChange{verb: verb, did: did} }
 	}
 	return []command{
-		{name: "triggers list", short: "List the triggers: what each watches, and how its latest look went", long: triggersHelp, make: func() options { return &triggersListOptions{} }},
-		{name: "triggers inspect", args: "TRIGGER", short: "Show a trigger, what it waits for, and its latest runs", min: 1, max: 1, make: func() options { return &triggersInspectOptions{} }},
+		{name: "triggers list", short: "List the triggers: what each watches, and how its latest poll went", long: triggersHelp, make: func() options { return &triggersListOptions{} }},
+		{name: "triggers inspect", args: "TRIGGER", short: "Show a trigger, what it waits for, and its latest and failed runs", min: 1, max: 1, make: func() options { return &triggersInspectOptions{} }},
 		{name: "triggers test", args: "TRIGGER", short: "Show what a trigger would find now, and start nothing", min: 1, max: 1, make: func() options { return &triggersTestOptions{} }},
-		{name: "triggers look", args: "TRIGGER", short: "Have a trigger look now, and start runs for what it finds", min: 1, max: 1, make: change("look", "Asked for a look of")},
-		{name: "triggers pause", args: "TRIGGER...", short: "Pause triggers, so that they neither look nor start runs", min: 1, max: -1, make: change("pause", "Paused")},
+		{name: "triggers poll", args: "TRIGGER", short: "Poll a trigger now, and start runs for what it finds", min: 1, max: 1, make: change("look", "Requested a poll of")},
+		{name: "triggers look", args: "TRIGGER", short: "The same as 'triggers poll'", min: 1, max: 1, hidden: true, make: change("look", "Requested a poll of")},
+		{name: "triggers pause", args: "TRIGGER...", short: "Pause triggers, so that they neither poll nor start runs", min: 1, max: -1, make: change("pause", "Paused")},
 		{name: "triggers resume", args: "TRIGGER...", short: "Start triggers that are paused", min: 1, max: -1, make: change("resume", "Resumed")},
 		{name: "triggers start", args: "TRIGGER...", short: "The same as 'triggers resume'", min: 1, max: -1, hidden: true, make: change("resume", "Resumed")},
-		{name: "triggers forget", args: "TRIGGER", short: "Empty the memory of a trigger, so that everything is new to it", long: forgetHelp, min: 1, max: 1,
-			make: change("forget", "Emptied the memory of")},
+		{name: "triggers forget", args: "TRIGGER", short: "Clear the state of a trigger, so that everything is new to it", long: forgetHelp, min: 1, max: 1,
+			make: change("forget", "Cleared the state of")},
 	}
 }
 
@@ -69,7 +71,7 @@ func (o *triggersListOptions) run(ctx context.Context, a *app, _ []string) error
 		fmt.Fprintln(a.stdout, "No triggers found.")
 		return a.webhooksBelow(ctx, c, workspace)
 	}
-	rows := [][]string{{"Name", "Watches", "Looked", "Runs", "Latest run", "State"}}
+	rows := [][]string{{"Name", "Watches", "Polled", "Runs", "Latest run", "State"}}
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
 		t := doc.Value[name]
 		looked, latest := "-", "-"
@@ -93,6 +95,9 @@ func triggerState(t client.Trigger) string {
 	if t.Waiting > 0 {
 		waiting = fmt.Sprintf(", and has %s still to start", count(t.Waiting, "run"))
 	}
+	if t.Overdue != "" {
+		waiting += "; " + t.Overdue
+	}
 	switch {
 	case t.Reason != "":
 		return "paused: " + t.Reason
@@ -102,6 +107,8 @@ func triggerState(t client.Trigger) string {
 		return "failed" + onNode(t.Looked.Node) + ": " + t.Looked.Error
 	case t.Trouble != "":
 		return "failed " + t.Trouble
+	case t.Looked != nil && t.Looked.Warning != "":
+		return "warning: " + t.Looked.Warning + waiting
 	case t.Looked != nil && t.Looked.Waits != "":
 		return t.Looked.Waits + waiting
 	case t.Looked != nil && len(t.Looked.Notes) > 0 && t.Source.Kind == "function": // these are warnings
@@ -159,15 +166,21 @@ func (o *triggersInspectOptions) run(ctx context.Context, a *app, args []string)
 	}
 	rows := append([][]string{{"Workflow", name}, {"Watches", t.Watches}}, sourceRows(t.Source)...)
 	if look := t.Looked; look != nil && look.At > 0 {
-		rows = append(rows, []string{"Looked", timeText(look.At) + onNode(look.Node) + ", " + foundText(*look)})
+		rows = append(rows, []string{"Polled", timeText(look.At) + onNode(look.Node) + ", " + foundText(*look)})
 		for _, note := range look.Notes {
 			rows = append(rows, []string{"Note", note})
 		}
 	}
+	if t.Resembles != "" {
+		rows = append(rows, []string{"Note", "it looks like " + t.Resembles + " under a new name, and has started without that trigger's state"})
+	}
+	if t.ExpectedBy > 0 && t.Overdue == "" {
+		rows = append(rows, []string{"Expected by", timeText(t.ExpectedBy)})
+	}
 	if t.Looking {
-		rows = append(rows, []string{"Next look", "is under way"})
+		rows = append(rows, []string{"Next poll", "is in progress"})
 	} else if t.Next != nil {
-		rows = append(rows, []string{"Next look", timeText(*t.Next)})
+		rows = append(rows, []string{"Next poll", timeText(*t.Next)})
 	}
 	if err := a.facts(append(rows, []string{"State", triggerState(t)}, []string{"Runs so far", strconv.FormatInt(t.Started, 10)})); err != nil {
 		return err
@@ -177,15 +190,50 @@ func (o *triggersInspectOptions) run(ctx context.Context, a *app, args []string)
 	}
 	rows = nil
 	for _, p := range slices.Backward(t.Past) {
-		rows = append(rows, []string{timeText(p.At), p.RunID, p.What})
+		rows = append(rows, []string{timeText(p.At), p.RunID, cmp.Or(p.Status, "-"), p.What})
 	}
-	return a.section("Latest runs", rows, "Time", "Run", "For")
+	if err := a.section("Latest runs", rows, "Time", "Run", "Status", "For"); err != nil || t.Started == 0 {
+		return err
+	}
+	return a.printFailedRuns(ctx, c, workspace, name, t)
+}
+
+// printFailedRuns lists the latest failed runs of a trigger, which it does not start again by itself.
+func (a *app) printFailedRuns(ctx context.Context, c *client.Client, workspace, name string, t client.Trigger) error {
+	query := client.RunQuery{Statuses: []string{"failed", "abandoned"}, Workflow: name, Search: "label:trigger=" + t.Source.Kind, Limit: 10}
+	page, err := c.Runs(ctx, workspace, query)
+	if err != nil {
+		a.say("warning: the failed runs cannot be listed: %v", err)
+		return nil
+	}
+	var rows [][]string
+	for _, run := range page.Value.Runs {
+		rows = append(rows, []string{timeText(run.CreatedAt), run.RunID, cmp.Or(run.Labels["file"], run.Arguments), run.Error})
+	}
+	if err := a.section("Failed runs", rows, "Time", "Run", "For", "Error"); err != nil || len(rows) == 0 {
+		return err
+	}
+	if page.Value.Cursor != nil {
+		a.note("\nThere are more: coflux runs --workflow %s --status failed,abandoned", name)
+	}
+	a.note("\nThe trigger does not start them again. 'coflux runs rerun RUN' does.")
+	return nil
 }
 
 // sourceRows are the settings of a trigger, in words.
 func sourceRows(s client.Source) (rows [][]string) {
+	if s.Name != "" {
+		rows = append(rows, []string{"Name", s.Name})
+	}
+	if s.Expect != "" {
+		expect := s.Expect + " " + cmp.Or(s.Zone, "UTC")
+		if s.Calendar != "" {
+			expect += ", calendar " + s.Calendar
+		}
+		rows = append(rows, []string{"Expects", expect})
+	}
 	if s.Every > 0 {
-		rows = append(rows, []string{"Looks", "every " + spanText(s.Every)})
+		rows = append(rows, []string{"Polls", "every " + spanText(s.Every)})
 	}
 	gets := "the path"
 	switch {
@@ -205,6 +253,9 @@ func sourceRows(s client.Source) (rows [][]string) {
 	} else if s.Rest > 0 {
 		whole = "when it has not changed for " + spanText(s.Rest)
 	}
+	if s.ByContent {
+		whole += ", unless its content has had a run"
+	}
 	return append(rows, []string{"Takes a file", whole}, []string{"A run gets", gets})
 }
 
@@ -221,7 +272,7 @@ func foundText(look client.Look) string {
 // printOutput shows what the function of a trigger has printed.
 func (a *app) printOutput(look client.Look) {
 	if len(look.Output) > 0 {
-		a.note("\nOutput of the look:")
+		a.note("\nOutput of the poll:")
 	}
 	for _, text := range look.Output {
 		fmt.Fprintln(a.stdout, "  "+printable(text))
@@ -248,7 +299,7 @@ func (o *triggersTestOptions) run(ctx context.Context, a *app, args []string) er
 		a.printTrial(look)
 	}
 	if look.Error != "" {
-		return outcomeError{errors.New("the look failed" + onNode(look.Node) + ": " + look.Error)}
+		return outcomeError{errors.New("the poll failed" + onNode(look.Node) + ": " + look.Error)}
 	}
 	return err
 }
@@ -256,9 +307,9 @@ func (o *triggersTestOptions) run(ctx context.Context, a *app, args []string) er
 func (a *app) printTrial(look client.Look) {
 	var lines []string
 	if look.Runs > 0 {
-		lines = append(lines, fmt.Sprintf("A look%s would start %s now, for:", onNode(look.Node), count(look.Runs, "run")))
+		lines = append(lines, fmt.Sprintf("A poll%s would start %s now, for:", onNode(look.Node), count(look.Runs, "run")))
 	} else if look.Error == "" {
-		lines = append(lines, "A look"+onNode(look.Node)+" would start nothing now.")
+		lines = append(lines, "A poll"+onNode(look.Node)+" would start nothing now.")
 	}
 	for _, what := range look.Found {
 		lines = append(lines, "  "+what)
@@ -268,6 +319,9 @@ func (a *app) printTrial(look client.Look) {
 	}
 	if look.Waits != "" {
 		lines = append(lines, "It "+look.Waits)
+	}
+	if look.Warning != "" {
+		lines = append(lines, "Warning: "+look.Warning)
 	}
 	for _, note := range look.Notes {
 		lines = append(lines, "Note: "+note)

@@ -63,6 +63,8 @@ type Execution struct {
 	Behind string `codec:"bh,omitempty"`
 	// Priority is that of its run.
 	Priority int `codec:"pr,omitempty"`
+	// Order is the number of its run among those of a trigger, which start in that order; else 0.
+	Order int64 `codec:"or,omitempty"`
 	// Code names the deployed code that it runs, "" for what its node has by itself.
 	Code string `codec:"co,omitempty"`
 	// Files is DeclaredTarget.Files of the session that it was given to; before that, what it would best have, "" = any. OtherFiles: it did not get them.
@@ -174,7 +176,7 @@ func (e *Execution) Class() Class {
 }
 
 func (e *Execution) queueKey() string {
-	return e.Class().key() + string([]byte{byte(e.Tier)}) + be8(e.Turn(0)) + e.key()
+	return e.Class().key() + string([]byte{byte(e.Tier)}) + be8(e.Turn(0)) + be8(e.Order) + e.key()
 }
 
 // priorityLead is how much longer something would have to wait to come before what has a priority that is higher by one, milliseconds.

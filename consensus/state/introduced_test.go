@@ -24,6 +24,13 @@ var kept = []string{
 	"webhooks Rejection",
 	"executions ReplaysFrom",
 	"executions Warnings",
+	"executions Order",
+	"triggers Resembles",
+	// These matter only with expect=, name= or --carry-over, which need schema 3.
+	"triggers ExpectingSince",
+	"triggers ArrivedAt",
+	"triggers Late",
+	"triggers Successor",
 }
 
 // testdata/fields.baseline lists the fields of all rows as of the released schema. A later field

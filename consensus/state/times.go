@@ -4,6 +4,7 @@ import "reflect"
 
 // happened are the fields of rows that say at which log time something has happened.
 var happened = map[string]bool{
+	"ArrivedAt": true, "ExpectingSince": true,
 	"AssignedAt": true, "AwaySince": true, "CompletedAt": true, "CreatedAt": true, "JoinedAt": true, "LeavingAt": true, "OpenedAt": true, "PausedAt": true, "RegisteredAt": true,
 	"RefusedAt": true, "RevokedAt": true, "SchemaAt": true, "Seen": true, "SentAt": true, "SetAt": true, "SilentSince": true, "UsedAt": true,
 	"LimitedAt": true, "RejectedAt": true, "RepeatedAt": true,

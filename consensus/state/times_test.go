@@ -12,7 +12,7 @@ func TestEveryTimeIsKnown(t *testing.T) {
 	others := map[string]bool{
 		"After": true, "At": true, "ExecuteAfter": true, "ExpiresAt": true, "First": true, "Last": true, "Lease": true, "Size": true, "Request": true, "Opens": true,
 		"Under": true, "Until": true, "Delay": true, "Timeout": true, "Due": true, "ScheduledAt": true, "Value": true, "Time": true, "Count": true, "Item": true, "Expects": true,
-		"Version": true, "Started": true, "Number": true,
+		"Version": true, "Started": true, "Number": true, "Order": true,
 	}
 	for _, s := range specs {
 		row := reflect.TypeOf(s.empty()).Elem()

@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"iter"
+	"slices"
+	"strings"
 )
 
 // Trigger starts runs of a workflow when something happens. The code of the workflow declares it, and its name is module/target.
@@ -38,6 +40,16 @@ type Trigger struct {
 	// Started counts all its runs, and Past has the latest of them, the newest last.
 	Started int64       `codec:"n,omitempty"`
 	Past    []Triggered `codec:"o,omitempty"`
+
+	// ExpectingSince is the log time from which Source.Expect applies, and ArrivedAt that of the latest
+	// arrival. Late means that this arrival has missed its deadline, so it does not meet the next one.
+	ExpectingSince int64 `codec:"es,omitempty"`
+	ArrivedAt      int64 `codec:"aa,omitempty"`
+	Late           bool  `codec:"la,omitempty"`
+	// Successor names the trigger that has taken over the state of this one.
+	Successor string `codec:"su,omitempty"`
+	// Resembles names a trigger that this one seems to be a rename of, but whose state it did not get.
+	Resembles string `codec:"rs,omitempty"`
 }
 
 // Forgotten is the Look of a trigger whose memory a person has emptied.
@@ -78,6 +90,24 @@ type Source struct {
 
 	// Failed follows the runs that fail, instead of those that succeed.
 	Failed bool `codec:",omitempty" json:",omitempty"`
+
+	// Exclude has patterns of files that get no runs.
+	Exclude []string `codec:",omitempty" json:",omitempty"`
+	// ByContent starts no run for a file whose content has had one.
+	ByContent bool `codec:",omitempty" json:",omitempty"`
+	// Name identifies the trigger within its workspace when its workflow is renamed.
+	Name string `codec:",omitempty" json:",omitempty"`
+	// Expect is a cron expression for the times by which something must have arrived. Zone, Calendar
+	// and FreeDay apply to it as in Plan.
+	Expect   string `codec:",omitempty" json:",omitempty"`
+	Zone     string `codec:",omitempty" json:",omitempty"`
+	Calendar string `codec:",omitempty" json:",omitempty"`
+	FreeDay  string `codec:",omitempty" json:",omitempty"`
+}
+
+// OnAllNodes reports whether the source has directories that every node is supposed to see.
+func (s *Source) OnAllNodes() bool {
+	return s.Kind == SourceFiles && s.Node == "" && slices.ContainsFunc(s.What, func(pattern string) bool { return strings.HasPrefix(pattern, "/") })
 }
 
 // BatchAll is the Batch without a limit.
@@ -166,6 +196,9 @@ type Arrival struct {
 
 func (*Arrival) table() Table  { return TableArrivals }
 func (a *Arrival) key() string { return join(a.Workspace, a.Trigger) + be8(a.Number) }
+
+// Arrival returns the stored row with the key of a, nil if there is none.
+func (v *View) Arrival(a *Arrival) *Arrival { return one[*Arrival](v, TableArrivals, "id", a.key()) }
 
 // AllArrivals walks the arrivals of all triggers of a workspace.
 func (v *View) AllArrivals(workspace string) iter.Seq[*Arrival] {

@@ -399,6 +399,8 @@ func (a *Agent) frame(f *wire.Frame) {
 		a.abort(f.Abort.Execution)
 	case f.Look != nil:
 		a.look(f.Look)
+	case f.Probe != nil:
+		a.probe(f.Probe)
 	case f.Answer != nil:
 		a.answered(f.Answer)
 	case f.Outcome != nil:

@@ -174,6 +174,8 @@ func before(d *state.Deployment, number int) *state.DeployedVersion {
 
 // introduce has this node import the code of a version. If it can, the version becomes the current one.
 func (s *Server) introduce(w http.ResponseWriter, r *http.Request, b *body, q *scheduler.Deploy) error {
+	b.into("confirmRenames", &q.ConfirmRenames)
+	b.into("carryOver", &q.CarryOver)
 	if err := b.err(); err != nil {
 		return err
 	}

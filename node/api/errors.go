@@ -91,6 +91,7 @@ var statuses = map[string]int{
 	scheduler.CodeDiskFull:          http.StatusInsufficientStorage,
 	scheduler.CodeUpgradeNeeded:     http.StatusConflict,
 	scheduler.CodeDeployedMeanwhile: http.StatusConflict,
+	scheduler.CodeTriggerRenamed:    http.StatusConflict,
 	scheduler.CodeModuleServed:      http.StatusConflict,
 }
 

@@ -297,13 +297,19 @@ type (
 		Replace     bool            `json:"replace,omitempty"`     // take over modules that another deployment or a node by itself serves, for new runs
 		Script      bool            `json:"script,omitempty"`      // a single file that is sent only to be run: its schedules do not start, and it is removed when the workspace has 100 deployments
 		Repair      bool            `json:"repair,omitempty"`      // the code is a repair that the project may lack; 'coflux deploy' warns before it undoes that
+		renames
 		changing
+	}
+	renames struct {
+		ConfirmRenames bool `json:"confirmRenames,omitempty"` // if a trigger looks renamed, refuse with trigger_renamed; the details map new names to old ones
+		CarryOver      bool `json:"carryOver,omitempty"`      // give a trigger that looks renamed the state and pause of the old one
 	}
 	rollbackBody struct {
 		WorkspaceID string `json:"workspaceId"`
 		Name        string `json:"name"`
 		Version     int    `json:"version,omitempty"` // to go back to; if it is left out, the newest one whose code differs from the current
 		Expects     int    `json:"expects,omitempty"` // as for a deployment, but may be left out
+		renames
 		changing
 	}
 	removeDeploymentBody struct {

@@ -19,21 +19,24 @@ func (s *Server) addStatuses(ctx context.Context, v *state.View, row *state.Sche
 			status, _, _ := waiting.status(v, run)
 			past[i].Status = &status
 		} else if all || i == len(row.Past)-1 {
-			past[i].Status = s.archivedStatus(ctx, v, row, o)
+			q := archive.Query{Workspace: row.Workspace, Module: row.Plan.Module, Target: row.Plan.Target}
+			if run := s.archivedRun(ctx, v, q, o.Run, o.DecidedAt); run != nil {
+				past[i].Status = client.OrNil(statusOf(run.Outcome))
+			}
 		}
 	}
 }
 
-// archivedStatus is how an archived run of a schedule has ended, nil if that cannot be read or was removed. A list of schedules is also of use without it.
-func (s *Server) archivedStatus(ctx context.Context, v *state.View, row *state.Schedule, o state.Outcome) *string {
-	// The run was created by the decision about its due time.
-	q := archive.Query{Workspace: row.Workspace, Module: row.Plan.Module, Target: row.Plan.Target, Since: o.DecidedAt, Before: o.DecidedAt + 1}
+// archivedRun finds an archived run by its id and the time of its creation. It returns nil if the run
+// cannot be read or was removed, because the lists that show its status are useful without it.
+func (s *Server) archivedRun(ctx context.Context, v *state.View, q archive.Query, id string, createdAt int64) *archive.Run {
+	q.Since, q.Before = createdAt, createdAt+1
 	for run, err := range s.Archive.Each(ctx, v, q) {
 		if err != nil {
 			return nil
 		}
-		if run.Run == o.Run {
-			return client.OrNil(statusOf(run.Outcome))
+		if run.Run == id {
+			return run
 		}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/archive"
 	"github.com/coflux-mesh/coflux/node/newfiles"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -40,7 +41,10 @@ func ParseSource(text json.RawMessage) (*state.Source, error) {
 	}
 	s := state.Source(given)
 	switch {
-	case len(s.What) == 0 || len(s.What) > maxWatched || slices.ContainsFunc(s.What, func(w string) bool { return len(w) > 1024 }):
+	case len(s.Name) > maxName:
+		return nil, fmt.Errorf("the name of its trigger has more than %d bytes", maxName)
+	case len(s.What) == 0 || len(s.What) > maxWatched || len(s.Exclude) > maxWatched ||
+		slices.ContainsFunc(slices.Concat(s.What, s.Exclude), func(w string) bool { return len(w) > 1024 }):
 		return nil, fmt.Errorf("its trigger names from 1 to %d patterns or workflows, of at most 1024 bytes", maxWatched)
 	case !isMillis(s.Every) || !isMillis(s.Timeout) || !isMillis(s.Rest) || s.Every < 1000 && s.Kind != state.SourceFinished || s.Batch < state.BatchAll:
 		return nil, errors.New("its trigger looks at most once a second, and has no negative numbers")
@@ -49,6 +53,12 @@ func ParseSource(text json.RawMessage) (*state.Source, error) {
 		if _, err := newfiles.Parse(what); err != nil && s.Kind == state.SourceFiles {
 			return nil, fmt.Errorf("its trigger: %w", err)
 		}
+	}
+	if _, err := newfiles.ParseExclusions(s.Exclude); err != nil {
+		return nil, fmt.Errorf("its trigger: %w", err)
+	}
+	if err := scheduler.CheckExpect(&s); err != nil {
+		return nil, fmt.Errorf("expect= of its trigger: %w", err)
 	}
 	if s.Node != "" {
 		s.Requires = map[string][]string{"node": {scheduler.NodeTag(s.Node)}}
@@ -70,10 +80,22 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request) error {
 		watches = looks.Watches(workspace)
 	}
 	doc, only := map[string]client.Trigger{}, r.URL.Query().Get("name")
-	for t := range reading.View.Triggers(workspace) {
-		if !t.Removed && (only == "" || only == t.Name()) {
-			doc[t.Name()] = newTriggerDoc(t, watches[t.Name()])
+	v, predecessors := reading.View, map[string]string{}
+	for t := range v.Triggers(workspace) {
+		predecessors[t.Successor] = t.Name()
+	}
+	waiting := newWaiting(v, workspace)
+	for t := range v.Triggers(workspace) {
+		if t.Removed || only != "" && only != t.Name() {
+			continue
 		}
+		one := newTriggerDoc(t, watches[t.Name()])
+		one.Succeeds = predecessors[t.Name()]
+		one.ExpectedBy, one.Overdue = scheduler.ExpectedBy(v, t, time.Now().UnixMilli())
+		for i := range one.Past {
+			s.addOutcome(r.Context(), v, workspace, &one.Past[i], waiting, only != "")
+		}
+		doc[t.Name()] = one
 	}
 	if stale, _ := wantsStale(r); elsewhere != nil && len(doc) > 0 && !stale && !PassedOn(r) {
 		return elsewhere
@@ -82,9 +104,24 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
+// addOutcome adds the status and error of a run. An archived one may need a file of its own, so it is
+// only read if archived is set.
+func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string, p *client.TriggeredRun, waiting waiting, archived bool) {
+	if run := v.Run(p.RunID); run != nil {
+		status, root, last := waiting.status(v, run)
+		if p.Status = status; status == statusFailed || status == statusAbandoned {
+			p.Error = archive.BriefOf(v, run.ID, root, last).Error
+		}
+	} else if archived {
+		if run := s.archivedRun(ctx, v, archive.Query{Workspace: workspace}, p.RunID, p.At); run != nil {
+			p.Status, p.Error = statusOf(run.Outcome), run.Error
+		}
+	}
+}
+
 func newTriggerDoc(t *state.Trigger, w wire.Watch) client.Trigger {
 	doc := client.Trigger{Module: t.Module, Target: t.Target, Source: client.Source(t.Source), Watches: watches(&t.Source), Paused: t.Paused, PausedBy: t.PausedBy,
-		Reason: t.Reason, Trouble: t.Trouble, Looking: w.Looking, Waiting: t.Waiting, Started: t.Started, Past: []client.TriggeredRun{}}
+		Reason: t.Reason, Resembles: t.Resembles, Trouble: t.Trouble, Looking: w.Looking, Waiting: t.Waiting, Started: t.Started, Past: []client.TriggeredRun{}}
 	follows := t.Source.Kind == state.SourceFinished
 	if w.At > 0 && !follows || w.Last.Error != "" || w.Last.Waits != "" {
 		doc.Looked = newLookDoc(w)
@@ -99,12 +136,16 @@ func newTriggerDoc(t *state.Trigger, w wire.Watch) client.Trigger {
 }
 
 func newLookDoc(w wire.Watch) *client.Look {
-	return &client.Look{At: w.At, Node: w.Node, Error: w.Last.Error, Runs: w.Last.Runs, Found: orEmpty(w.Last.Found), Waits: w.Last.Waits, Notes: orEmpty(w.Last.Notes), Output: orEmpty(w.Last.Output)}
+	return &client.Look{At: w.At, Node: w.Node, Error: w.Last.Error, Runs: w.Last.Runs, Found: orEmpty(w.Last.Found), Waits: w.Last.Waits,
+		Warning: w.Last.Warning, Notes: orEmpty(w.Last.Notes), Output: orEmpty(w.Last.Output)}
 }
 
 // watches says in a few words what a source is.
 func watches(s *state.Source) string {
 	what := strings.Join(s.What, ", ")
+	if len(s.Exclude) > 0 {
+		what += " except " + strings.Join(s.Exclude, ", ")
+	}
 	switch {
 	case s.Kind == state.SourceFunction:
 		if strings.HasSuffix(what, ")") { // new_mail and new_rows name their source

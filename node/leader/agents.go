@@ -97,6 +97,10 @@ func (a *agents) Soft() scheduler.Soft {
 	for id, k := range a.conns {
 		soft.Sessions[id] = scheduler.SoftSession{Running: k.running, Roots: k.roots, Serves: k.serves}
 	}
+	for range a.l.Store.View().AllTriggers() {
+		soft.Visibility = a.l.looks.visibility
+		break
+	}
 	return soft
 }
 

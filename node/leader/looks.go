@@ -34,6 +34,8 @@ type looks struct {
 	of    map[triggerKey]*watch
 	queue []triggerKey      // that are due
 	open  map[string]*asked // by the id of the look
+
+	visible map[triggerKey]*visibility
 }
 
 type triggerKey struct{ workspace, name string }
@@ -58,7 +60,7 @@ type asked struct {
 }
 
 func newLooks(l *leader) *looks {
-	return &looks{l: l, of: map[triggerKey]*watch{}, open: map[string]*asked{}}
+	return &looks{l: l, of: map[triggerKey]*watch{}, open: map[string]*asked{}, visible: map[triggerKey]*visibility{}}
 }
 
 func (k *looks) nextTick() time.Duration {
@@ -83,6 +85,7 @@ func (k *looks) tick() {
 			delete(k.of, key)
 		}
 	}
+	k.tickSurveysLocked(view)
 	for t := range view.AllTriggers() {
 		key := triggerKey{t.Workspace, t.Name()}
 		w := k.of[key]
@@ -94,6 +97,9 @@ func (k *looks) tick() {
 			if w == nil {
 				w = &watch{}
 				k.of[key] = w
+				if t.Resembles != "" && t.Look == "" {
+					k.l.Log.Warn("a trigger looks renamed and starts without the old state: give triggers a name= to keep it", "trigger", t.Name(), "before", t.Resembles)
+				}
 			}
 			w.queued, k.queue = true, append(k.queue, key)
 		}
@@ -169,6 +175,14 @@ func (k *looks) chooseLocked(view *state.View, t *state.Trigger, w *watch) (a *a
 	if len(able) == 0 {
 		return nil, "the nodes that can look are out of contact", k.l.Awake()-k.l.Agents.started < HelloTimeout
 	}
+	if !k.surveyedLocked(view, t) {
+		return nil, "", false
+	}
+	if v := k.visible[triggerKey{t.Workspace, t.Name()}]; v != nil {
+		if seeing := slices.DeleteFunc(slices.Clone(able), func(s *state.Session) bool { return v.of[s.ID] != scheduler.DirectoryVisible }); len(seeing) > 0 {
+			able = seeing
+		}
+	}
 	at := slices.IndexFunc(able, func(s *state.Session) bool { return s.Node == w.node })
 	switch {
 	case at < 0: // the triggers of a module share processes
@@ -194,6 +208,10 @@ func (k *looks) sendLocked(view *state.View, t *state.Trigger, a *asked) {
 	look := &wire.Look{ID: rand.Text(), Module: t.Module, Target: t.Target, Code: view.CodeFor(t.Workspace, t.Module), Source: t.Source, Version: t.Version,
 		Memory: t.Memory, Now: k.l.LogTime(), Trial: a.trial != nil}
 	look.Source.SkipExisting = t.Source.SkipExisting && t.Look != state.Forgotten
+	if v := k.visible[a.triggerKey]; v != nil {
+		w := k.of[a.triggerKey]
+		look.Hold, v.fresh = v.empty && a.trial == nil && !w.Last.Held, false
+	}
 	for _, name := range t.Source.Secrets {
 		look.Secrets = append(look.Secrets, k.l.secretOf(view, t.Workspace, name))
 	}
@@ -215,6 +233,7 @@ func (k *looks) answeredLocked(said *wire.Looked) {
 	a := k.open[said.ID]
 	delete(k.open, said.ID)
 	if a.trial != nil {
+		k.visible[a.triggerKey].annotate(said, 1)
 		a.trial <- wire.Watch{At: k.l.LogTime(), Node: a.session.NodeName, Last: *said}
 		return
 	}
@@ -226,6 +245,9 @@ func (k *looks) answeredLocked(said *wire.Looked) {
 		w.version = t.Version
 	}
 	w.node = a.session.Node
+	if k.visible[a.triggerKey].annotate(said, 2); said.Warning != "" && w.Last.Warning == "" {
+		k.l.Log.Warn("a trigger needs attention", "trigger", a.name, "reason", said.Warning)
+	}
 	k.concludeLocked(t, w, said, a.session.NodeName)
 }
 

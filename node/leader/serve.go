@@ -139,6 +139,8 @@ func (l *leader) frame(ctx context.Context, session string, s wire.Conn, f *wire
 		l.Agents.terminated(session, f.Terminated.Executions)
 	case f.Looked != nil:
 		l.looks.answered(session, f.Looked)
+	case f.Probed != nil:
+		l.looks.probed(session, f.Probed)
 	case f.Renew != nil:
 		heard := l.Awake()
 		go func() {

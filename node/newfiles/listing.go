@@ -12,75 +12,127 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/coflux-mesh/coflux/node/s3"
+	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
 // MaxFiles is how many files the patterns of a trigger may match.
 const MaxFiles = 500_000
 
-// ErrTooMany refuses more than that.
-var ErrTooMany = fmt.Errorf("more than %d files match: move old ones away, or narrow the pattern", MaxFiles)
+var errTooMany = fmt.Errorf("more than %d files match: move old ones away, or narrow the pattern", MaxFiles)
+
+// File is an entry of a listing.
+type File struct {
+	Path string
+	// Modified is the modification time in milliseconds since 1970.
+	Size, Modified int64
+	// Touched is the ctime in nanoseconds. Unlike Modified, a writer cannot set it.
+	Touched int64
+	// ETag is set for objects in S3.
+	ETag string
+
+	root int // the length of the pattern's Folder in Path
+}
 
 // Listing has the files that the patterns of a trigger match.
 type Listing struct {
-	// Marker is that of the trigger, "" for none.
-	Marker string
-	Files  []File
-	others map[string]bool // the paths of files that one of the patterns does not match
-	// Closed is a folder below that of a pattern which may not be read, "" for none.
-	Closed  string
-	markers map[string]int64 // their times, by path
+	Files []File
+
+	source     *state.Source
+	exclusions Exclusions
+	limit      int
+
+	markers    map[string]File // by path
+	neighbors  []File          // the other files, if a marker applies to a tree
+	incoming   []string        // matching paths that rsync is still writing under a temporary name
+	downloads  map[string]bool // the stems of .part files, with their directories
+	unmatched  map[string]bool
+	excluded   tally
+	unreadable tally // directories
 }
 
-// unfinished are the endings with which programs write files before they rename them.
-var unfinished = []string{".part", ".partial", ".filepart", ".crdownload", ".tmp", "~"}
+// NewListing returns an empty listing for a trigger.
+func NewListing(s *state.Source) (*Listing, error) {
+	exclusions, err := ParseExclusions(s.Exclude)
+	return &Listing{source: s, exclusions: exclusions, limit: MaxFiles,
+		markers: map[string]File{}, downloads: map[string]bool{}, unmatched: map[string]bool{}}, err
+}
 
-// Add takes a file of which the path below the folder of a pattern is rest. stat is called only if the file matters.
-func (l *Listing) Add(p Pattern, rest string, stat func() (File, bool)) error {
-	name, last := path.Base(rest), p.parts[len(p.parts)-1]
-	marks := l.Marker != "" && (name == l.Marker || strings.HasPrefix(l.Marker, ".") && strings.HasSuffix(name, l.Marker))
-	temporary := strings.HasPrefix(name, "~$") || slices.ContainsFunc(unfinished, func(end string) bool {
-		return strings.HasSuffix(name, end) && !strings.HasSuffix(last, end)
-	})
-	if !marks && (temporary || !matches(p.parts, strings.Split(rest, "/"), false)) {
-		if l.others == nil {
-			l.others = map[string]bool{}
-		}
-		if !temporary && !strings.HasPrefix(name, ".") && len(l.others) < MaxFiles {
-			l.others[p.Folder+rest] = true
+// add records the file p.Folder+rest. It calls stat only if the file matters.
+func (l *Listing) add(p Pattern, rest string, stat func() (File, bool)) error {
+	name, marker := path.Base(rest), l.source.Marker
+	isMarker := marker != "" && (name == marker || strings.HasPrefix(marker, ".") && strings.HasSuffix(name, marker))
+	if !isMarker && !l.wants(p, rest) {
+		if marksTree(marker) && len(l.neighbors) < MaxFiles && !l.exclusions.match(p.Folder, rest) {
+			if f, ok := stat(); ok {
+				f.root = len(p.Folder)
+				l.neighbors = append(l.neighbors, f)
+			}
 		}
 		return nil
 	}
-	switch f, ok := stat(); {
+	f, ok := stat()
+	f.root = len(p.Folder)
+	switch {
 	case !ok:
-	case marks && l.markers == nil:
-		l.markers = map[string]int64{f.Path: f.Changed}
-	case marks:
-		l.markers[f.Path] = f.Changed
-	case len(l.Files) == MaxFiles:
-		return ErrTooMany
+	case isMarker:
+		l.markers[f.Path] = f
+	case len(l.Files) == l.limit:
+		return errTooMany
 	default:
 		l.Files = append(l.Files, f)
 	}
 	return nil
 }
 
-// Others names the first of the files that no pattern matches, and counts them. Hidden and unfinished ones are not among them.
-func (l *Listing) Others() (first string, count int) {
-	for _, f := range l.Files {
-		delete(l.others, f.Path)
+// wants reports whether a file is input for the trigger. If not, it records the reason.
+func (l *Listing) wants(p Pattern, rest string) bool {
+	name, matched := path.Base(rest), matches(p.parts, strings.Split(rest, "/"), false)
+	skipped := p.skips(name, false)
+	if matched && !skipped && !l.exclusions.match(p.Folder, rest) {
+		return true
 	}
-	for name := range l.others {
-		first = min(cmp.Or(first, name), name)
+	if strings.HasSuffix(name, ".part") {
+		l.downloads[stem(p.Folder+rest)] = true
 	}
-	return first, len(l.others)
+	switch {
+	case matched:
+		l.excluded.add(p.Folder + rest)
+	case strings.HasPrefix(name, "."):
+		final, ok := rsyncTarget(rest)
+		if ok && matches(p.parts, strings.Split(final, "/"), false) && !p.skips(path.Base(final), false) && !l.exclusions.match(p.Folder, final) {
+			l.incoming = append(l.incoming, p.Folder+final)
+		}
+	case !skipped && len(l.unmatched) < MaxFiles:
+		l.unmatched[p.Folder+rest] = true
+	}
+	return false
 }
 
-// AddFolder lists the folder of a pattern, and those below it in which something may match. The plain name of a folder means all its files.
+// stem returns a path without the extensions of its file name.
+func stem(file string) string {
+	name, _, _ := strings.Cut(path.Base(file), ".")
+	return directory(file) + name
+}
+
+// enters reports whether something below the directory p.Folder+rest can be input for the trigger.
+func (l *Listing) enters(p Pattern, rest string) bool {
+	if !matches(p.parts, strings.Split(rest, "/"), true) {
+		return false
+	}
+	// The empty name after the slash matches exclusions such as done/*.
+	if p.skips(path.Base(rest), true) || l.exclusions.match(p.Folder, rest+"/") {
+		l.excluded.add(p.Folder + rest + "/")
+		return false
+	}
+	return true
+}
+
+// AddFolder lists the directory of a pattern, and those below it in which something may match. The
+// plain name of a directory means all its files.
 func (l *Listing) AddFolder(ctx context.Context, p Pattern) error {
-	if name := p.Folder + p.parts[0]; !strings.ContainsAny(name, "*?[") {
-		if info, err := os.Stat(name); err == nil && info.IsDir() {
-			p = Pattern{Folder: name + "/", parts: []string{"*"}}
+	if dir, plain := p.asDirectory(); plain {
+		if info, err := os.Stat(dir.Folder); err == nil && info.IsDir() {
+			p = dir
 		}
 	}
 	err := l.walk(ctx, p, "")
@@ -101,31 +153,34 @@ func (l *Listing) walk(ctx context.Context, p Pattern, below string) error {
 		}
 		rest := below + e.Name()
 		isDir := e.IsDir()
-		if e.Type() == fs.ModeSymlink && !slices.Contains(p.parts, "**") { // with **, links could lead in a circle
+		if e.Type() == fs.ModeSymlink && !slices.Contains(p.parts, "**") { // with **, links could form a cycle
 			info, err := os.Stat(p.Folder + rest)
 			isDir = err == nil && info.IsDir()
 		}
 		switch {
 		case !isDir:
 			var failed error
-			err = l.Add(p, rest, func() (f File, ok bool) {
-				f, ok, failed = Stat(p.Folder + rest)
+			err = l.add(p, rest, func() (f File, ok bool) {
+				f, ok, failed = stat(p.Folder + rest)
 				return f, ok
 			})
-			err = errors.Join(err, failed)
-		case matches(p.parts, strings.Split(rest, "/"), true):
+			if failed != nil && matches(p.parts, strings.Split(rest, "/"), false) {
+				err = failed
+			}
+		case l.enters(p, rest):
 			if err = l.walk(ctx, p, rest+"/"); errors.Is(err, fs.ErrPermission) {
-				l.Closed, err = p.Folder+rest, nil
+				l.unreadable.add(p.Folder + rest)
+				err = nil
 			} else if errors.Is(err, fs.ErrNotExist) {
 				err = nil
 			}
 		}
 	}
-	return errors.Join(err, ctx.Err())
+	return cmp.Or(err, ctx.Err())
 }
 
-// Stat describes a file. ok is false if it is gone, or is no ordinary file.
-func Stat(name string) (f File, ok bool, err error) {
+// stat describes a file. ok is false if it is gone, or is not a regular file.
+func stat(name string) (f File, ok bool, err error) {
 	info, err := os.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ELOOP) {
 		return f, false, nil
@@ -133,20 +188,31 @@ func Stat(name string) (f File, ok bool, err error) {
 	if err != nil {
 		return f, false, err
 	}
-	return File{Path: name, Size: info.Size(), Changed: info.ModTime().UnixMilli()}, info.Mode().IsRegular(), nil
+	return File{Path: name, Size: info.Size(), Modified: info.ModTime().UnixMilli(), Touched: info.Sys().(*syscall.Stat_t).Ctim.Nano()}, info.Mode().IsRegular(), nil
 }
 
-// AddBucket lists a bucket that was opened at the folder of a pattern.
-func (l *Listing) AddBucket(ctx context.Context, p Pattern, bucket *s3.Bucket) error {
-	for o, err := range bucket.Keys(ctx) {
-		if err == nil && o.Key != "" && !strings.HasSuffix(o.Key, "/") { // consoles make such objects for folders
-			err = l.Add(p, o.Key, func() (File, bool) {
-				return File{Path: p.Folder + o.Key, Size: o.Size, Changed: o.Written.UnixMilli()}, true
-			})
-		}
-		if err != nil {
-			return err
-		}
+// Unchanged reports whether an open file still has the size and time with which it was listed.
+func (f File) Unchanged(opened *os.File) bool {
+	info, err := opened.Stat()
+	return err == nil && info.Size() == f.Size && info.ModTime().UnixMilli() == f.Modified
+}
+
+// sampleSize is the max number of paths that Sample returns.
+const sampleSize = 64
+
+// Sample returns the first paths that a pattern of the trigger matches on this machine. Nodes
+// compare them to find out whether they see the same directory.
+func Sample(ctx context.Context, s *state.Source, p Pattern) (paths []string, err error) {
+	l, err := NewListing(&state.Source{Exclude: s.Exclude})
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	l.limit = sampleSize
+	if err := l.AddFolder(ctx, p); err != nil && !errors.Is(err, errTooMany) {
+		return nil, err
+	}
+	for _, f := range l.Files {
+		paths = append(paths, f.Path)
+	}
+	return paths, nil
 }

@@ -1,12 +1,17 @@
-// Package newfiles finds out which files of a folder or a bucket are new and whole, from a listing and from what the look before has remembered.
+// Package newfiles decides which files of a directory or bucket are new and complete, from a listing
+// and from the state that the previous poll has left.
 //
-// A file is known by its path, size and time of change together, so a changed file is a new one. The time is only compared for equality: the clock of a
-// file server may be wrong, and copies keep old times.
+// A file is identified by its path, size and modification time. If only its ctime or ETag changes,
+// a hash of its content decides. Times are compared with each other and not with the clock of a
+// node, because the clock of a file server may be wrong and copies keep old times. Inodes are not
+// used, because they differ between nodes.
 package newfiles
 
 import (
 	"cmp"
-	"path"
+	"errors"
+	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -14,78 +19,195 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// File is one of a listing. Changed is in milliseconds since 1970.
-type File struct {
-	Path          string
-	Size, Changed int64
-}
-
-// gatherFor is how long whole files wait at most for others that still arrive, so that they all come into one batch, milliseconds.
+// gatherFor is how long complete files wait at most for others that are still arriving, so that
+// they all get into one batch, in milliseconds.
 const gatherFor = 5 * 60 * 1000
 
-// Sorted is what a look makes of a listing.
-type Sorted struct {
-	// Whole files are new and can get runs, the oldest first. Waiting ones are new, but may still be written.
-	Whole, Waiting []File
-	// Known counts the others, and Example is the newest of them.
-	Known   int
-	Example File
-	// Again is when the next file may be whole, 0 if time does not decide that.
+// Poll is the result of comparing a listing with a trigger's state.
+type Poll struct {
+	// Ready has the files that can get runs, oldest first. The files of a group may share a run.
+	Ready []Group
+	// Again is when another poll may find more files ready, 0 if time does not decide that.
 	Again time.Duration
+	// Err names a file that cannot be read, although the trigger identifies files by content.
+	Err error
+
+	memory  *Memory
+	source  *state.Source
+	listing *Listing
+	hasher  hasher
+	now     int64
+	present map[identity]bool
+	pending map[digest]bool // the contents of the files in Ready
+	report  report
 }
 
-// Sort finds the new files of a listing, and notes in the memory what it has seen. now is log time. The caller says with Started which files get runs.
-func (m *Memory) Sort(s *state.Source, l *Listing, now int64) (out Sorted) {
-	present := make(map[identity]bool, len(l.Files))
-	longest := int64(0) // that a whole file has rested
-	for _, f := range l.Files {
+// Group is a list of files that may share a run.
+type Group struct {
+	Files []File
+	// Marked means that the files are one marked tree, so a batch needs all of them.
+	Marked bool
+
+	marker identity
+}
+
+// Compare finds the new files of a listing, and records in the memory what it has seen. now is log
+// time. The caller passes the files that get runs to Started, and then calls Finish.
+func (m *Memory) Compare(l *Listing, now int64, open func(path string) (*os.File, error)) *Poll {
+	p := &Poll{memory: m, source: l.source, listing: l, hasher: hasher{source: l.source, open: open}, now: now,
+		present: make(map[identity]bool, len(l.Files)), pending: map[digest]bool{},
+		report: report{waiting: map[string]tally{}, known: map[remark]tally{}, newest: map[remark]int64{}}}
+	candidates, unhashed := p.classify()
+	switch marker := p.source.Marker; {
+	case marker == "":
+		p.Ready = []Group{{Files: p.rested(candidates)}}
+	case marksTree(marker):
+		p.Ready = p.finishedTrees(candidates)
+	default:
+		p.Ready = []Group{{Files: p.rested(p.withOwnMarker(candidates))}}
+	}
+	p.Ready = slices.DeleteFunc(p.Ready, func(g Group) bool { return len(g.Files) == 0 })
+	for _, g := range p.Ready {
+		slices.SortFunc(g.Files, byAge)
+	}
+	slices.SortFunc(p.Ready, func(a, b Group) int { return byAge(a.Files[0], b.Files[0]) })
+	p.catchUp(unhashed)
+	p.dropRepeats()
+	m.scope = scope{Patterns: p.source.What, Exclude: p.source.Exclude, Since: cmp.Or(m.scope.Since, now)}
+	return p
+}
+
+func byAge(a, b File) int {
+	return cmp.Or(cmp.Compare(a.Modified, b.Modified), strings.Compare(a.Path, b.Path))
+}
+
+// classify returns the files that are new or changed, and the known ones that lack a digest.
+func (p *Poll) classify() (candidates, unhashed []File) {
+	m := p.memory
+	var widened func(File) bool
+	if p.source.SkipExisting {
+		widened = m.scope.widened(p.source, p.now)
+	}
+	for _, f := range p.listing.Files {
 		id := identityOf(f)
-		if present[id] { // two patterns match it
+		if p.present[id] { // two patterns match it
 			continue
 		}
-		present[id] = true
-		stamp, known := m.stamps[id]
-		if known && stamp <= started || m.first && s.SkipExisting {
-			m.stamps[id] = started
-			if out.Known++; out.Known == 1 || f.Changed > out.Example.Changed {
-				out.Example = f
+		p.present[id] = true
+		r, recorded := m.records[id]
+		if !recorded || r.latest.known() && r.latest[0] != p.hasher.method(f) {
+			r = record{version: versionOf(f), shape: shapeOf(f), remark: r.remark}
+		}
+		known := m.hadRun(id)
+		switch {
+		case known:
+		case p.source.SkipExisting && len(m.before) == 0:
+			m.stamps[id], known = started, true
+		case widened != nil && widened(f):
+			m.stamps[id], known, r.remark = started, true, remarkWidened
+		}
+		if r.version != versionOf(f) && (!known || r.processed.known()) {
+			p.reread(f, &r)
+		}
+		if known && (r.latest == r.processed || !r.processed.known()) {
+			r.since, r.latest = 0, r.processed
+			p.report.addKnown(f, r.remark)
+			if !r.processed.known() {
+				unhashed = append(unhashed, f)
 			}
-			continue
+		} else {
+			r.since = min(cmp.Or(r.since, p.now), p.now) // the clock may have gone back
+			candidates = append(candidates, f)
 		}
-		if s.Marker == "" && s.Rest > 0 && (!known || stamp > now) {
-			stamp, m.stamps[id] = now, now
+		m.records[id] = r
+	}
+	return candidates, unhashed
+}
+
+// reread checks whether a new ctime or ETag means new content. It may only be due to chmod.
+func (p *Poll) reread(f File, r *record) {
+	switch d, err := p.hasher.digest(f, hashTime); {
+	case errors.Is(err, errOutOfTime):
+		p.again(1)
+	case err != nil:
+		if r.processed.known() && !errors.Is(err, errChanged) {
+			p.report.unreadable.add(f.Path)
 		}
-		switch rested := now - stamp; {
-		case s.Marker != "" && !l.marked(f, s.Marker):
-			out.Waiting = append(out.Waiting, f)
-		case s.Marker == "" && s.Rest > 0 && rested < s.Rest:
-			out.Waiting = append(out.Waiting, f)
-			left := time.Duration(s.Rest-rested) * time.Millisecond
-			out.Again = min(cmp.Or(out.Again, left), left)
+	case d != r.latest:
+		r.latest, r.version, r.since = d, versionOf(f), p.now
+	default:
+		r.version = versionOf(f)
+	}
+}
+
+// catchUp makes the digests of files that got their run without one, newest first.
+func (p *Poll) catchUp(files []File) {
+	slices.SortFunc(files, func(a, b File) int { return byAge(b, a) })
+	for _, f := range files {
+		d, err := p.hasher.digest(f, catchUpTime)
+		if errors.Is(err, errOutOfTime) {
+			return
+		}
+		id := identityOf(f)
+		r := p.memory.records[id]
+		r.processed, r.latest, r.version = d, d, versionOf(f)
+		p.memory.records[id] = r
+	}
+}
+
+// rested returns the files that have been unchanged for long enough.
+func (p *Poll) rested(files []File) (ready []File) {
+	var longest int64
+	arriving := false
+	for _, f := range files {
+		switch rested := p.now - p.memory.records[identityOf(f)].since; {
+		case f.Size == 0 && p.listing.downloads[stem(f.Path)]: // Firefox reserves the final name
+			p.report.wait("waits for a download to finish", f.Path)
+		case rested < p.source.Rest:
+			arriving = true
+			p.again(p.source.Rest - rested)
+			p.report.wait(untilUnchanged(p.source.Rest), f.Path)
 		default:
-			out.Whole, longest = append(out.Whole, f), max(longest, rested)
+			ready, longest = append(ready, f), max(longest, rested)
 		}
 	}
-	m.sweep(present, now)
-	if s.Batch != 0 && out.Again > 0 && longest < s.Rest+gatherFor {
-		out.Whole, out.Waiting = nil, append(out.Waiting, out.Whole...)
+	if p.source.Batch == 0 || !arriving || longest >= p.source.Rest+gatherFor {
+		return ready
 	}
-	slices.SortFunc(out.Whole, func(a, b File) int { return cmp.Or(cmp.Compare(a.Changed, b.Changed), strings.Compare(a.Path, b.Path)) })
-	return out
+	for _, f := range ready {
+		p.report.wait(untilUnchanged(p.source.Rest), f.Path)
+	}
+	return nil
 }
 
-// markersOf names the files that may say that a file is whole. An ending such as .done follows the name or replaces its ending. Any other marker is a name.
-func markersOf(file, marker string) []string {
-	if !strings.HasPrefix(marker, ".") {
-		return []string{file[:strings.LastIndexByte(file, '/')+1] + marker}
-	}
-	return []string{file + marker, strings.TrimSuffix(file, path.Ext(file)) + marker}
+func untilUnchanged(millis int64) string {
+	return fmt.Sprint("waits until nothing has changed for ", time.Duration(millis)*time.Millisecond)
 }
 
-// marked tells whether a file has a marker. One that is older than the file is left from an earlier file of this name.
-func (l *Listing) marked(f File, marker string) bool {
-	return slices.ContainsFunc(markersOf(f.Path, marker), func(name string) bool {
-		at, ok := l.markers[name]
-		return ok && at >= f.Changed
-	})
+// again asks for another poll in at most so many milliseconds.
+func (p *Poll) again(millis int64) {
+	in := time.Duration(millis) * time.Millisecond
+	p.Again = min(cmp.Or(p.Again, in), in)
+}
+
+// Started records that a file gets its run.
+func (p *Poll) Started(f File) {
+	id := identityOf(f)
+	r := p.memory.records[id]
+	if r.version != versionOf(f) { // the digest is of earlier content
+		r.version, r.latest = versionOf(f), digest{}
+	}
+	r.processed, r.since = r.latest, 0
+	p.memory.stamps[id], p.memory.records[id] = started, r
+}
+
+// Finish completes the changes of the memory.
+func (p *Poll) Finish() {
+	for _, g := range p.Ready {
+		waits := func(f File) bool { return p.memory.records[identityOf(f)].since != 0 }
+		if g.Marked && !slices.ContainsFunc(g.Files, waits) {
+			p.memory.stamps[g.marker] = started
+		}
+	}
+	p.memory.sweep(p.present, len(p.listing.Files) > 0, p.now)
 }

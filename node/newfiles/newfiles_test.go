@@ -1,6 +1,7 @@
 package newfiles
 
 import (
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -9,180 +10,293 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-func TestPatterns(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	for _, name := range []string{"a.csv", "B.CSV", ".hidden.csv", "c.csv.part", "~$d.csv", "e [1].csv", "f.tmp", "sub/g.csv", "sub/sub/h.csv", ".git/i.csv", "folder.csv/j.txt"} {
-		if err := os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for link, to := range map[string]string{"sub/circle": dir, "broken.csv": "nowhere"} {
-		if err := os.Symlink(to, filepath.Join(dir, link)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for pattern, want := range map[string]string{
-		"*.csv":         "a.csv, e [1].csv",
-		"":              "B.CSV, a.csv, e [1].csv",
-		"a.csv":         "a.csv",
-		"sub":           "sub/g.csv",
-		"*.tmp":         "f.tmp",
-		".*":            ".hidden.csv",
-		"[!a]*.csv":     "e [1].csv",
-		"e [[]1].csv":   "e [1].csv",
-		"*/*.csv":       "sub/g.csv",
-		"*/sub/*":       "sub/sub/h.csv",
-		"**/*.csv":      "a.csv, e [1].csv, sub/g.csv, sub/sub/h.csv",
-		"sub/**":        "sub/g.csv, sub/sub/h.csv",
-		"missing/*.csv": "the folder missing does not exist",
-		"[a":            "[a has a [ without its ]: write [[] for the sign itself",
-	} {
-		var listing Listing
-		p, err := Parse(dir + "/" + pattern)
-		if err == nil {
-			err = listing.AddFolder(t.Context(), p)
-		}
-		got := pathsOf(listing.Files)
-		if err != nil {
-			got = err.Error()
-		}
-		if got = strings.ReplaceAll(got, dir+"/", ""); got != want {
-			t.Errorf("%s: %s, want %s", pattern, got, want)
-		}
-	}
+// epoch is second 0 of the tests.
+const epoch = 1_000_000_000
+
+// at returns a file that was written in a second, as a server lists it whose ETags are the content.
+func at(second int64, path, content string) File {
+	return File{Path: "/" + path, Size: int64(len(content)), Modified: (epoch + second) * 1000, Touched: (epoch + second) * 1e9, ETag: "=" + content}
 }
 
-func TestOthersAreThoseThatNoPatternMatches(t *testing.T) {
-	t.Parallel()
-	var listing Listing
-	for _, pattern := range []string{"/in/*.csv", "/in/*.xlsx"} {
-		p, _ := Parse(pattern)
-		for _, name := range []string{"a.csv", "b.xlsx", "~$b.xlsx", ".c", "D.CSV"} {
-			if err := listing.Add(p, name, func() (File, bool) { return File{Path: "/in/" + name}, true }); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	if first, count := listing.Others(); first != "/in/D.CSV" || count != 1 {
-		t.Errorf("%d others: %s", count, first)
-	}
+// copied returns a file as it is after a copy that preserves its time.
+func copied(second int64, f File) File {
+	f.Touched = (epoch + second) * 1e9
+	return f
 }
 
-func pathsOf(files []File) string {
-	var paths []string
-	for _, f := range files {
-		paths = append(paths, f.Path)
-	}
-	slices.Sort(paths)
-	return strings.Join(paths, ", ")
+func movedTo(path string, f File) File {
+	f.Path = "/" + path
+	return f
 }
 
-// watcher is a trigger whose memory goes through its stored form between two looks.
+// watcher is a trigger whose state goes through its stored form between polls.
 type watcher struct {
 	*testing.T
 	source  state.Source
 	parts   map[string][]byte
-	written int // parts, by the latest look
+	written int // parts, by the latest poll
+	last    *Poll
 }
 
-// look gives the files that get runs.
-func (w *watcher) look(second int64, files ...File) []File {
+// poll returns the groups that get runs, such as "a b | c".
+func (w *watcher) poll(second int64, files ...File) string {
 	w.Helper()
-	listing := &Listing{Marker: w.source.Marker}
-	p, _ := Parse("/**")
-	for _, f := range files {
-		if err := listing.Add(p, f.Path, func() (File, bool) { return f, true }); err != nil {
-			w.Fatal(err)
+	if w.source.What == nil {
+		w.source.What = []string{"/**"}
+	}
+	listing, err := NewListing(&w.source)
+	must(w.T, err)
+	for _, text := range w.source.What {
+		p, _ := Parse(text)
+		for _, f := range files {
+			must(w.T, listing.add(p, f.Path[1:], func() (File, bool) { return f, true }))
 		}
 	}
-	m, err := Recall(maps.Clone(w.parts))
-	if err != nil {
-		w.Fatal(err)
+	return w.compare(second, listing)
+}
+
+func (w *watcher) compare(second int64, listing *Listing) string {
+	w.Helper()
+	m, err := Load(maps.Clone(w.parts))
+	must(w.T, err)
+	w.last = m.Compare(listing, (epoch+second)*1000, os.Open)
+	var groups []string
+	for _, g := range w.last.Ready {
+		var names []string
+		for _, f := range g.Files {
+			w.last.Started(f)
+			names = append(names, f.Path[f.root:])
+		}
+		if len(names) > 0 {
+			groups = append(groups, strings.Join(names, " "))
+		}
 	}
-	whole := m.Sort(&w.source, listing, (1e9+second)*1000).Whole
-	for _, f := range whole {
-		m.Started(f)
-	}
+	w.last.Finish()
 	changed, dropped := m.Changes()
 	if w.written = len(changed); w.parts == nil {
 		w.parts = map[string][]byte{}
 	}
 	maps.Copy(w.parts, changed)
 	maps.DeleteFunc(w.parts, func(name string, _ []byte) bool { return slices.Contains(dropped, name) })
-	return whole
+	return strings.Join(groups, " | ")
+}
+
+// step is a poll, with the runs that it has to start.
+type step struct {
+	second int64
+	files  []File
+	want   string
+}
+
+func poll(second int64, want string, files ...File) step { return step{second, files, want} }
+
+func (w *watcher) play(steps ...step) {
+	w.Helper()
+	for _, s := range steps {
+		if got := w.poll(s.second, s.files...); got != s.want {
+			w.Errorf("second %d: runs for %q, want %q; %s", s.second, got, s.want, w.last.Waits())
+		}
+	}
+}
+
+func (w *watcher) wantNote(text string) {
+	w.Helper()
+	if notes := strings.Join(w.last.Notes(), "\n"); !strings.Contains(notes, text) {
+		w.Errorf("no note has %q:\n%s", text, notes)
+	}
+}
+
+type scenario struct {
+	source state.Source
+	steps  []step
+}
+
+func playAll(t *testing.T, scenarios map[string]scenario) {
+	for name, s := range scenarios {
+		t.Run(name, func(t *testing.T) { (&watcher{T: t, source: s.source}).play(s.steps...) })
+	}
 }
 
 func TestWhenAFileGetsItsRun(t *testing.T) {
 	t.Parallel()
-	type look struct {
-		second int64
-		files  []File
-		want   string
-	}
 	const day = 24 * 60 * 60
-	a, grown, b := File{"a.csv", 1, 100}, File{"a.csv", 2, 101}, File{"b.csv", 1, 100}
-	for name, c := range map[string]struct {
-		source state.Source
-		looks  []look
-	}{
-		"at rest":               {state.Source{Rest: 10_000}, []look{{0, []File{a}, ""}, {10, []File{grown}, ""}, {19, []File{grown}, ""}, {20, []File{grown}, "a.csv"}, {99, []File{grown}, ""}}},
-		"the clock goes back":   {state.Source{Rest: 10_000}, []look{{3600, []File{a}, ""}, {0, []File{a}, ""}, {10, []File{a}, "a.csv"}, {-3600, []File{a}, ""}}},
-		"renamed, then changed": {state.Source{}, []look{{0, []File{a, a}, "a.csv"}, {1, []File{a}, ""}, {2, []File{grown}, "a.csv"}}},
-		"a share that is away":  {state.Source{}, []look{{0, []File{a}, "a.csv"}, {1, nil, ""}, {90 * day, nil, ""}, {91 * day, []File{a}, ""}}},
-		"gone for long":         {state.Source{}, []look{{0, []File{a, b}, "a.csv, b.csv"}, {1, []File{b}, ""}, {31 * day, []File{b}, ""}, {32 * day, []File{a, b}, "a.csv"}}},
-		"not those that exist":  {state.Source{SkipExisting: true}, []look{{0, []File{a}, ""}, {1, []File{a, b}, "b.csv"}}},
-		"none existed":          {state.Source{SkipExisting: true}, []look{{0, nil, ""}, {1, []File{a}, "a.csv"}}},
-		"markers": {state.Source{Marker: ".done"}, []look{{0, []File{a, b}, ""}, {1, []File{a, b, {"a.csv.done", 0, 100}, {"b.done", 0, 100}}, "a.csv, b.csv"},
-			{2, []File{grown, {"a.csv.done", 0, 100}}, ""}, {3, []File{grown, {"a.csv.done", 0, 102}}, "a.csv"}}},
-		"the marker of a folder": {state.Source{Marker: "_SUCCESS"}, []look{{0, []File{{"x/a", 1, 1}, {"y/a", 1, 1}, {"x/_SUCCESS", 0, 2}}, "x/a"}}},
-		"a batch waits for all":  {state.Source{Rest: 10_000, Batch: state.BatchAll}, []look{{0, []File{a}, ""}, {10, []File{a, b}, ""}, {20, []File{a, b}, "a.csv, b.csv"}}},
-		"but not for ever":       {state.Source{Rest: 10_000, Batch: state.BatchAll}, []look{{0, []File{b}, ""}, {300, []File{b, a}, ""}, {310, []File{b, grown}, "b.csv"}}},
-	} {
-		w := &watcher{T: t, source: c.source}
-		for _, l := range c.looks {
-			if got := pathsOf(w.look(l.second, l.files...)); got != l.want {
-				t.Errorf("%s, at second %d: runs for %q, want %q", name, l.second, got, l.want)
-			}
+	a, grown, b := at(0, "a", "1"), at(1, "a", "12"), at(0, "b", "2")
+	rest, batch := state.Source{Rest: 10_000}, state.Source{Rest: 10_000, Batch: state.BatchAll}
+	empty := at(0, "big.csv", "")
+	playAll(t, map[string]scenario{
+		"at rest":               {rest, []step{poll(0, "", a), poll(10, "", grown), poll(19, "", grown), poll(20, "a", grown), poll(99, "", grown)}},
+		"the clock goes back":   {rest, []step{poll(3600, "", a), poll(0, "", a), poll(10, "a", a), poll(-3600, "", a)}},
+		"renamed, then changed": {steps: []step{poll(0, "a", a, a), poll(1, "", a), poll(2, "a", grown)}},
+		"oldest first":          {steps: []step{poll(9, "z a b", at(2, "b", ""), at(2, "a", ""), at(1, "z", ""))}},
+		"a share that is away":  {steps: []step{poll(0, "a", a), poll(1, ""), poll(90*day, ""), poll(91*day, "", a)}},
+		"gone for long":         {steps: []step{poll(0, "a b", a, b), poll(1, "", b), poll(31*day, "", b), poll(32*day, "a", a, b)}},
+		"not those that exist":  {state.Source{SkipExisting: true}, []step{poll(0, "", a), poll(1, "b", a, b)}},
+		"none existed":          {state.Source{SkipExisting: true}, []step{poll(0, ""), poll(1, "a", a)}},
+		"a batch waits for all": {batch, []step{poll(0, "", a), poll(10, "", a, b), poll(20, "a b", a, b)}},
+		"but not forever":       {batch, []step{poll(0, "", b), poll(300, "", b, a), poll(310, "b", b, grown)}},
+		"a download by Firefox": {steps: []step{poll(0, "", empty, at(0, "big.Xy3_a.csv.part", "1")), poll(1, "big.csv", at(1, "big.csv", "12"))}},
+		"an empty file":         {steps: []step{poll(0, "big.csv", empty, at(0, "other.csv.part", "1"))}},
+	})
+}
+
+func TestContentDecidesWhenSizeAndTimeAreEqual(t *testing.T) {
+	t.Parallel()
+	one, two, three := at(0, "a", "1"), copied(5, at(0, "a", "2")), copied(9, at(0, "a", "3"))
+	rest, content := state.Source{Rest: 10_000}, state.Source{ByContent: true}
+	playAll(t, map[string]scenario{
+		"replaced":           {steps: []step{poll(0, "a", one), poll(1, ""), poll(5, "a", two), poll(6, "", two), poll(7, "a", copied(7, one))}},
+		"only a new ctime":   {steps: []step{poll(0, "a", one), poll(1, "", copied(1, one))}},
+		"touch":              {steps: []step{poll(0, "a", one), poll(1, "a", at(1, "a", "1"))}},
+		"a new path":         {steps: []step{poll(0, "a", one), poll(1, "b", movedTo("b", one)), poll(2, "sub/b", movedTo("sub/b", one))}},
+		"changes need rest":  {rest, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(20, "", three), poll(29, "", three), poll(30, "a", three)}},
+		"changed and back":   {rest, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(12, "", copied(12, one)), poll(99, "", copied(12, one))}},
+		"chmod all the time": {rest, []step{poll(0, "", one), poll(5, "", copied(5, one)), poll(10, "", copied(10, one)), poll(15, "a", copied(15, one))}},
+		"existing, replaced": {state.Source{SkipExisting: true}, []step{poll(0, "", one), poll(5, "a", two)}},
+
+		"by content: moved":    {content, []step{poll(0, "a", one), poll(1, "", movedTo("b", one)), poll(2, "", movedTo("b", one))}},
+		"by content: restored": {content, []step{poll(0, "a", one), poll(1, "", at(-1, "a", "1")), poll(5, "a", two)}},
+		"by content: twins":    {content, []step{poll(0, "a", one, at(1, "b", "1")), poll(1, "", one, at(1, "b", "1"))}},
+	})
+}
+
+func TestMovingAFileBelowThePatternDoesNotLoop(t *testing.T) {
+	t.Parallel()
+	a := at(0, "in/a", "1")
+	w := &watcher{T: t}
+	w.play(poll(0, "in/a", a), poll(1, "", movedTo("in/done/a", a)), poll(2, "", movedTo("Archive/2026/1-a", a)))
+	w.wantNote("moved to a subfolder after their run: /Archive/2026/1-a")
+	w.play(poll(3, "done/b", at(0, "done/b", "2")), poll(4, "in/alt/a", movedTo("in/alt/a", a)), poll(5, "", movedTo("in/alt/a", a)))
+	w.wantNote("started another run for moved or copied files")
+	w.play(poll(6, "", movedTo("in/alt/alt/a", a)))
+}
+
+func TestWideningThePattern(t *testing.T) {
+	t.Parallel()
+	old, missed, late := at(-100, "old.CSV", "1"), at(5, "missed.CSV", "2"), copied(9, at(-100, "late.csv", "3"))
+	for existing, want := range map[bool]string{true: "late.csv old.CSV missed.CSV", false: "late.csv missed.CSV"} {
+		w := &watcher{T: t, source: state.Source{What: []string{"/*.csv"}, SkipExisting: !existing}}
+		w.play(poll(0, "", old), poll(5, "", old, missed))
+		w.wantNote("skips files that do not match: /missed.CSV and 1 more")
+		w.source.What = []string{"/*.csv", "/*.CSV"}
+		w.play(poll(10, want, old, missed, late), poll(11, "", old, missed, late))
+		if !existing {
+			w.wantNote("because of existing=False; touch a file to get a run: /old.CSV")
 		}
 	}
 }
 
-// Files come, go and come back in numbers at which the memory is split and joined. Each gets one run, and a new one rewrites one part.
+// released returns the state that version 0.1.0 has after the runs of some files.
+func released(files ...File) map[string][]byte {
+	stamps, parts := map[identity]int64{}, map[string][]byte{}
+	for _, f := range files {
+		stamps[identityOf(f)] = started
+	}
+	encodeTable(parts, stampsPrefix, stamps, binary.AppendVarint)
+	return parts
+}
+
+func TestAnUpgradeStartsNoRun(t *testing.T) {
+	t.Parallel()
+	a, marker, unfinished := at(0, "a", "1"), at(1, "_SUCCESS", ""), at(2, "b", "1")
+	(&watcher{T: t, parts: released(a)}).play(poll(5, "", copied(3, a)), poll(6, "", copied(6, a)), poll(7, "a", copied(7, at(0, "a", "2"))))
+	(&watcher{T: t, parts: released(a), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", a, marker, unfinished), poll(99, "", a, marker, unfinished))
+	(&watcher{T: t, parts: released(), source: state.Source{SkipExisting: true}}).play(poll(5, "a", a))
+
+	// That version found nothing for this pattern, so its files are old to existing=False.
+	literal := state.Source{What: []string{"/[2026] in/*"}, SkipExisting: true}
+	(&watcher{T: t, parts: released(), source: literal}).play(poll(5, "", at(0, "[2026] in/a", "1")))
+}
+
+// A node of version 0.1.0 reads only the stamps.
+func TestStampsAloneSayWhichFilesHadRuns(t *testing.T) {
+	t.Parallel()
+	a, b := at(0, "a", "1"), at(0, "b", "1")
+	w := &watcher{T: t, source: state.Source{Rest: 1000}}
+	w.play(poll(0, "", a), poll(1, "a", a, b))
+	maps.DeleteFunc(w.parts, func(name string, _ []byte) bool { return !strings.HasPrefix(name, "files ") })
+	if !maps.EqualFunc(w.parts, released(a), slices.Equal) {
+		t.Errorf("stamps %q, want %q", w.parts, released(a))
+	}
+}
+
+func TestFilesOnDisk(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	name := filepath.Join(dir, "a")
+	w := &watcher{T: t, source: state.Source{What: []string{dir}}}
+	// change writes a byte, and leaves the size and time as they were.
+	change := func(size, offset int64, b byte, want string) {
+		t.Helper()
+		before, _, _ := stat(name)
+		for now := before; now.Touched == before.Touched; now, _, _ = stat(name) { // ctime has a coarse clock
+			file, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY, 0o600)
+			must(t, err)
+			must(t, file.Truncate(size))
+			_, err = file.WriteAt([]byte{b}, offset)
+			must(t, err)
+			must(t, file.Close())
+			must(t, os.Chtimes(name, time.Unix(epoch, 0), time.Unix(epoch, 0)))
+		}
+		listing, _ := NewListing(&w.source)
+		p, _ := Parse(dir)
+		must(t, listing.AddFolder(t.Context(), p))
+		if got := w.compare(0, listing); got != want {
+			t.Errorf("after %d at %d of %d: runs for %q, want %q", b, offset, size, got, want)
+		}
+	}
+	change(5000, 2500, 0, "a")
+	change(5000, 2500, 0, "")
+	change(5000, 2500, 1, "a")
+	change(1<<40, 0, 0, "a") // sparse, and only sampled
+	change(1<<40, 1<<40-1, 1, "a")
+}
+
+func TestUnreadableFiles(t *testing.T) {
+	t.Parallel()
+	f := at(0, "dev", "1") // it opens, and reading it fails
+	f.ETag = ""
+	(&watcher{T: t}).play(poll(0, "dev", f), poll(1, "", copied(1, f)))
+	w := &watcher{T: t, source: state.Source{ByContent: true}}
+	if w.play(poll(0, "b", f, at(0, "b", "2"))); w.last.Err == nil {
+		t.Error("a file whose content is unknown is skipped silently")
+	}
+}
+
+// Files come, go and come back in numbers at which the tables are split and joined. Each gets one
+// run, and a new one rewrites one part of each table.
 func TestEachFileGetsOneRun(t *testing.T) {
 	t.Parallel()
-	rng, w, runs := rand.New(rand.NewPCG(1, 1)), &watcher{T: t}, map[File]int{}
+	rng, w, runs := rand.New(rand.NewPCG(1, 1)), &watcher{T: t}, map[string]int{}
 	var all []File
 	for i := range 9000 {
-		all = append(all, File{fmt.Sprint(i), 1, 1})
+		all = append(all, at(0, fmt.Sprint(i), "1"))
+	}
+	count := func(names string) {
+		for name := range strings.FieldsSeq(names) {
+			runs[name]++
+		}
 	}
 	for second := range int64(8) {
 		from := rng.IntN(1000 * int(second+1))
-		for _, f := range w.look(second, all[from:from+rng.IntN(1000)]...) {
-			runs[f]++
-		}
+		count(w.poll(second, all[from:from+rng.IntN(1000)]...))
 	}
-	for _, f := range w.look(8, all...) {
-		runs[f]++
-	}
+	count(w.poll(8, all...))
 	if counts := slices.Compact(slices.Sorted(maps.Values(runs))); len(runs) != len(all) || !slices.Equal(counts, []int{1}) {
 		t.Errorf("%d files have %v runs", len(runs), counts)
 	}
-	if w.look(9, all...); w.written != 0 {
-		t.Errorf("a look that finds nothing writes %d parts", w.written)
+	if w.poll(9, all...); w.written != 0 {
+		t.Errorf("a poll that finds nothing writes %d parts", w.written)
 	}
-	if w.look(10, append(all, File{"new", 1, 1})...); w.written != 1 || len(w.parts) != 8 {
+	if w.poll(10, append(all, at(0, "new", "1"))...); w.written != 2 || len(w.parts) != 17 {
 		t.Errorf("one new file writes %d parts of %d", w.written, len(w.parts))
 	}
-	w.look(11, all[0])
-	if w.look(40*24*60*60, all[0]); len(w.parts) != 1 {
+	w.poll(11, all[0])
+	if w.poll(40*24*60*60, all[0]); len(w.parts) != 3 {
 		t.Errorf("%d parts are left for one file", len(w.parts))
 	}
 }

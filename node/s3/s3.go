@@ -2,6 +2,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,10 +79,27 @@ func (b *Bucket) get(ctx context.Context, what, key string) (io.ReadCloser, erro
 	return r, nil
 }
 
-// Written tells when an object was written last, in whole seconds.
-func (b *Bucket) Written(ctx context.Context, key string) (time.Time, error) {
-	info, err := b.client.StatObject(ctx, b.name, b.prefix+key, minio.StatObjectOptions{})
-	return info.LastModified, b.errorOf("look for", key, err)
+// GetVersion reads an object as it was listed with an ETag. It returns ErrNotFound, wrapped, if the
+// object has been replaced since.
+func (b *Bucket) GetVersion(ctx context.Context, key, etag string) (io.ReadCloser, error) {
+	r, info, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.name, b.prefix+key, minio.GetObjectOptions{})
+	if err != nil {
+		return nil, b.failed("read", key, err)
+	}
+	if info.ETag == etag {
+		return r, nil
+	}
+	// Some servers list other ETags than they send, so only another listing can tell.
+	for o, failed := range b.List(ctx, key, false) {
+		if o.Key == key && o.ETag == etag {
+			return r, nil
+		}
+		if err = failed; o.Key == key {
+			break
+		}
+	}
+	r.Close()
+	return nil, cmp.Or(err, b.failed("read", key, ErrNotFound))
 }
 
 // Has tells whether there is an object.
@@ -109,17 +127,21 @@ func (b *Bucket) errorOf(what, key string, err error) error {
 	return b.failed(what, key, err)
 }
 
-// Keys walks the objects, and when each was written last. A walk that cannot go on ends with an error.
-func (b *Bucket) Keys(ctx context.Context) iter.Seq2[Object, error] {
+// Keys iterates over all objects. An iteration that cannot continue ends with an error.
+func (b *Bucket) Keys(ctx context.Context) iter.Seq2[Object, error] { return b.List(ctx, "", true) }
+
+// List is like Keys for the keys that begin with prefix. Unless recursive is set, it returns each
+// directory as one key that ends with a slash.
+func (b *Bucket) List(ctx context.Context, prefix string, recursive bool) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel() // ends the listing
-		for o := range b.client.ListObjects(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix, Recursive: true}) {
+		for o := range b.client.ListObjects(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: recursive}) {
 			if o.Err != nil {
-				yield(Object{}, b.failed("list", "", o.Err))
+				yield(Object{}, b.failed("list", prefix, o.Err))
 				return
 			}
-			if !yield(Object{strings.TrimPrefix(o.Key, b.prefix), o.LastModified, o.Size}, nil) {
+			if !yield(Object{strings.TrimPrefix(o.Key, b.prefix), o.LastModified, o.Size, o.ETag}, nil) {
 				return
 			}
 		}
@@ -131,6 +153,7 @@ type Object struct {
 	Key     string
 	Written time.Time // by the server's clock
 	Size    int64
+	ETag    string
 }
 
 // Remove removes an object, if there is one.

@@ -22,6 +22,7 @@ type Frame struct {
 	Terminated *Terminated `codec:"t,omitempty"`  // processes are gone
 	Renew      *Renew      `codec:"rn,omitempty"` // the lease, once a second
 	Looked     *Looked     `codec:"ld,omitempty"` // answers Look
+	Probed     *Probed     `codec:"pd,omitempty"` // answers Probe
 	// Wanted comes from the agents of readers, and the leader sends it on to the agent of the writer.
 	Wanted *Wanted `codec:"sw,omitempty"`
 	// ReadStream is for the node to which a worker is attached, and never reaches the leader.
@@ -37,6 +38,7 @@ type Frame struct {
 	Fenced  *Fenced  `codec:"f,omitempty"`  // the session is lost
 	Refused *Refused `codec:"x,omitempty"`  // answers Hello: there is no place for the session now
 	Look    *Look    `codec:"lk,omitempty"` // look for a trigger; only for agents that declare it
+	Probe   *Probe   `codec:"pb,omitempty"` // list the first files of a trigger; likewise
 	// ValuesKeys are new ones, as in Welcome.
 	ValuesKeys []byte `codec:"vk,omitempty"`
 	// StreamPart answers ReadStream.

@@ -18,6 +18,25 @@ type Look struct {
 	Now int64 `codec:"n"`
 	// Trial hands in nothing: the look only says what it would find.
 	Trial bool `codec:"tr,omitempty"`
+	// Hold starts no runs for files, because the leader does not know yet which nodes see them.
+	Hold bool `codec:"h,omitempty"`
+}
+
+// Probe asks an agent for the first files that it sees in the directories of a trigger.
+type Probe struct {
+	ID        string       `codec:"i"`
+	Workspace string       `codec:"w"`
+	Trigger   string       `codec:"t"`
+	Source    state.Source `codec:"s"`
+}
+
+// Probed has the first matching paths for each pattern that is not in S3, or an error.
+type Probed struct {
+	ID        string     `codec:"i"`
+	Workspace string     `codec:"w"`
+	Trigger   string     `codec:"t"`
+	Samples   [][]string `codec:"s,omitempty"`
+	Error     string     `codec:"e,omitempty"`
 }
 
 // Looked says how a look went.
@@ -36,6 +55,10 @@ type Looked struct {
 	Output []string `codec:"p,omitempty"`
 	// AgainMS is how soon another look is worth it; 0 = as usual.
 	AgainMS int64 `codec:"a,omitempty"`
+	// Held means that files were ready, and Look.Hold has kept them from getting runs.
+	Held bool `codec:"h,omitempty"`
+	// Warning is something that needs attention, although the poll has succeeded.
+	Warning string `codec:"wa,omitempty"`
 }
 
 // Watch is what the leader knows of the looks of a trigger. Times are log time, milliseconds.

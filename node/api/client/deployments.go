@@ -20,6 +20,27 @@ type Deploy struct {
 	Script bool `json:"script,omitempty"`
 	// Repair says that 'coflux fix' has made the version, so the project may lack its changes.
 	Repair bool `json:"repair,omitempty"`
+	// Renames says what happens if a trigger looks renamed.
+	Renames Renames `json:"-"`
+}
+
+// Renames says what happens if a trigger of a new version looks like an existing one under another
+// name. By default it starts without state.
+type Renames struct {
+	// Confirm refuses the version with CodeTriggerRenamed. The details map new names to old ones.
+	Confirm bool
+	// CarryOver gives the trigger the state and the pause of the old one.
+	CarryOver bool
+}
+
+func (r Renames) addTo(body map[string]any) map[string]any {
+	if r.Confirm {
+		body["confirmRenames"] = true
+	}
+	if r.CarryOver {
+		body["carryOver"] = true
+	}
+	return body
 }
 
 // Deployed is the version that is current now.
@@ -36,6 +57,7 @@ const (
 	CodeDeployedMeanwhile = "deployed_meanwhile" // the current version is not the expected one
 	CodeModuleServed      = "module_served"      // something else serves a module
 	CodeImportFailed      = "import_failed"      // the node that was asked cannot import the modules
+	CodeTriggerRenamed    = "trigger_renamed"    // see Renames
 )
 
 // Deploy makes a new version the current one, after a node has imported it. That may take as long as the import.
@@ -47,7 +69,7 @@ func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out De
 	if d.Environment != nil {
 		body["environment"] = d.Environment
 	}
-	err = c.changeBy(ctx, trying("/api/deploy"), body, &out)
+	err = c.changeBy(ctx, trying("/api/deploy"), d.Renames.addTo(body), &out)
 	return out, err
 }
 
@@ -58,7 +80,13 @@ func trying(path string) call {
 
 // Rollback goes back to an older version, 0 for the one before the current. It gets a new number.
 func (c *Client) Rollback(ctx context.Context, workspace, name string, version, expects int) (out Deployed, err error) {
-	err = c.changeBy(ctx, trying("/api/rollback"), map[string]any{"workspaceId": workspace, "name": name, "version": version, "expects": expects}, &out)
+	return c.RollbackWith(ctx, workspace, name, version, expects, Renames{})
+}
+
+// RollbackWith is like Rollback, and says what happens to triggers that look renamed.
+func (c *Client) RollbackWith(ctx context.Context, workspace, name string, version, expects int, renames Renames) (out Deployed, err error) {
+	body := map[string]any{"workspaceId": workspace, "name": name, "version": version, "expects": expects}
+	err = c.changeBy(ctx, trying("/api/rollback"), renames.addTo(body), &out)
 	return out, err
 }
 

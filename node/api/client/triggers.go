@@ -28,6 +28,13 @@ type Trigger struct {
 	// Started counts all its runs, and Past has the latest of them, the newest last.
 	Started int64          `json:"started"`
 	Past    []TriggeredRun `json:"past"`
+	// ExpectedBy is the deadline of Source.Expect. Overdue says that it has passed, or cannot be found.
+	ExpectedBy int64  `json:"expectedBy,omitempty"`
+	Overdue    string `json:"overdue,omitempty"`
+	// Resembles names a trigger that this one seems to be a rename of, but whose state it did not get.
+	Resembles string `json:"resembles,omitempty"`
+	// Succeeds names the trigger whose state this one has taken over.
+	Succeeds string `json:"succeeds,omitempty"`
 }
 
 // Source says what a trigger watches. Times are milliseconds.
@@ -45,7 +52,14 @@ type Source struct {
 	Marker       string              `json:"marker,omitempty"`
 	Copy         bool                `json:"copy,omitempty"` // runs get files, not paths
 	SkipExisting bool                `json:"skipExisting,omitempty"`
-	Failed       bool                `json:"failed,omitempty"` // it follows runs that fail
+	Failed       bool                `json:"failed,omitempty"`    // it follows runs that fail
+	Exclude      []string            `json:"exclude,omitempty"`   // patterns of files that get no runs
+	ByContent    bool                `json:"byContent,omitempty"` // a file whose content has had a run gets none
+	Name         string              `json:"name,omitempty"`      // identifies it when its workflow is renamed
+	Expect       string              `json:"expect,omitempty"`    // a cron expression for the times by which something must have arrived
+	Zone         string              `json:"timezone,omitempty"`  // for Expect, as for a schedule
+	Calendar     string              `json:"calendar,omitempty"`  // likewise
+	FreeDay      string              `json:"freeDay,omitempty"`   // likewise
 }
 
 // Look is how one look of a trigger went.
@@ -59,6 +73,8 @@ type Look struct {
 	// Waits says what it waits for, and Notes what else people may wonder about.
 	Waits string   `json:"waits,omitempty"`
 	Notes []string `json:"notes"`
+	// Warning is something that needs attention, although the poll has succeeded.
+	Warning string `json:"warning,omitempty"`
 	// Output has the last lines that its function has printed, and the traceback.
 	Output []string `json:"output"`
 }
@@ -68,6 +84,9 @@ type TriggeredRun struct {
 	At    int64  `json:"at"`
 	RunID string `json:"runId"`
 	What  string `json:"what"`
+	// Status and Error are as in RunSummary, and for an archived run only there if one trigger was asked for.
+	Status string `json:"status,omitempty"`
+	Error  string `json:"error,omitempty"`
 }
 
 // Triggers lists the triggers of a workspace by name, or the one with a name.

@@ -27,7 +27,13 @@ var Added = Table{
 		{Name: "resultValue", Flag: "--use-local-result"},
 	},
 	"POST /api/deploy": {
-		{Name: "repair", Ignorable: true}, // only the warning of the next deployment depends on it
+		{Name: "repair", Ignorable: true},         // only the warning of the next deployment depends on it
+		{Name: "confirmRenames", Ignorable: true}, // older nodes start a renamed trigger afresh, as without it
+		{Name: "carryOver", Flag: "--carry-over"},
+	},
+	"POST /api/rollback": {
+		{Name: "confirmRenames", Ignorable: true},
+		{Name: "carryOver", Flag: "--carry-over"},
 	},
 	"POST /api/register_manifests": {
 		{Name: "manifests.*.*.lease", Probe: since4ed3e10},
@@ -39,6 +45,13 @@ var Added = Table{
 		{Name: "manifests.*.*.schedule.labels.*", Probe: since9a33083f},
 		{Name: "manifests.*.*.share", Probe: since9a33083f},
 		{Name: "manifests.*.*.trigger", Probe: since9a33083f},
+		{Name: "manifests.*.*.trigger.exclude"},
+		{Name: "manifests.*.*.trigger.byContent"},
+		{Name: "manifests.*.*.trigger.name"},
+		{Name: "manifests.*.*.trigger.expect"},
+		{Name: "manifests.*.*.trigger.timezone"},
+		{Name: "manifests.*.*.trigger.calendar"},
+		{Name: "manifests.*.*.trigger.freeDay"},
 		// These two are derived from the signature; older nodes just validate less.
 		{Name: "manifests.*.*.parameters.*.optional", Ignorable: true},
 		{Name: "manifests.*.*.parameters.*.schema", Ignorable: true},

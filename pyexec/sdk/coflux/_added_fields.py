@@ -28,6 +28,9 @@ ADDED: dict[str, dict[str, str]] = {
         "freeDay": "/api/repair_step",
         "labels.*": "/api/repair_step",
     },
+    "POST /api/deploy": {
+        "carryOver": "",
+    },
     "POST /api/register_manifests": {
         "manifests.*.*.lease": "/api/remove_deployment",
         "manifests.*.*.priority": "/api/remove_deployment",
@@ -38,6 +41,13 @@ ADDED: dict[str, dict[str, str]] = {
         "manifests.*.*.schedule.labels.*": "/api/repair_step",
         "manifests.*.*.share": "/api/repair_step",
         "manifests.*.*.trigger": "/api/repair_step",
+        "manifests.*.*.trigger.exclude": "",
+        "manifests.*.*.trigger.byContent": "",
+        "manifests.*.*.trigger.name": "",
+        "manifests.*.*.trigger.expect": "",
+        "manifests.*.*.trigger.timezone": "",
+        "manifests.*.*.trigger.calendar": "",
+        "manifests.*.*.trigger.freeDay": "",
     },
     "POST /api/repair_step": {
         "resultValue": "",
@@ -45,6 +55,9 @@ ADDED: dict[str, dict[str, str]] = {
     "POST /api/rerun_step": {
         "keepFailures": "",
         "sameVersion": "/api/remove_deployment",
+    },
+    "POST /api/rollback": {
+        "carryOver": "",
     },
     "POST /api/set_history": {
         "archiveAfterMs": "/api/remove_deployment",

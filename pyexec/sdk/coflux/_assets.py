@@ -52,6 +52,9 @@ class AssetEntry(NamedTuple):
 class Asset:
     """A set of files that does not change. It can be passed to other calls and returned. `asset[path]` is one of its entries."""
 
+    # Where a trigger has found its one file. It is no part of the asset, and so of no cache key.
+    _origin: str | None = None
+
     def __init__(self, asset_id: str, metadata: AssetMetadata) -> None:
         self._id = asset_id
         self._metadata = metadata

@@ -141,6 +141,7 @@ def _ref(value: dict[str, Any], references: References) -> Any:
         from coflux import _assets
 
         asset = _assets.Asset(parts[0], _assets.AssetMetadata(parts[1] or None, parts[2] or 0, parts[3] or 0))
+        asset._origin = value.get("origin")
         if not value.get("file"):
             return asset
         from coflux import _files

@@ -214,8 +214,8 @@ def workflow(
     schedule: when the workflow starts by itself, as a cron expression: "0 2 * * *" or "@daily", or in working days:
         "last working day at 18:00".
     every: the interval at which it starts by itself, instead of a schedule, such as "15m".
-    timezone: whose clock the schedule follows, for example "Europe/Berlin"; UTC if not given.
-    calendar: the name of a calendar ('coflux calendars set'), so that the schedule starts it only on working days.
+    timezone: whose clock the schedule or `expect=` of the trigger follows, for example "Europe/Berlin"; UTC if not given.
+    calendar: the name of a calendar ('coflux calendars set'), so that the schedule starts it, or its trigger expects something, only on working days.
     free_day: what becomes of a due time on a free day: "skip" it (the default), or start on the working day "before" or "after".
     overlap: what happens if the run before is not over: "skip" this one (the default), "queue" it, "cancel" the one before, or "allow" both.
     catch_up: how old the latest missed start may be to be made up for after an outage, one hour if not given; "all" makes up for each.
@@ -237,14 +237,18 @@ def workflow(
         wait=wait, cache=cache, retries=retries, recurrent=recurrent, defer=defer, delay=delay, memo=memo,
         requires=requires, timeout=timeout, durable=durable, lease=lease, priority=priority, streams=streams,
     )  # fmt: skip
+    expected: dict[str, object] = {}
+    if on is not None:
+        from coflux import _triggers
+
+        if _triggers.expects(on):
+            expected = _schedules.calendar_settings(timezone, calendar, free_day)
+            if schedule is None and every is None:
+                timezone = calendar = free_day = None
     plan = _schedules.parse(schedule, every, timezone, overlap, catch_up, jitter, calendar=calendar, free_day=free_day)
     watched = (late_after, deadline, on_failure)
     decorator = _decorator("workflow", name, None, options, limits, linger, secrets, plan, (concurrency, rate), watched, needs, reuse_process, share, strict)
-    if on is None:
-        return decorator
-    from coflux import _triggers
-
-    return _triggers.started_by(on, decorator)
+    return decorator if on is None else _triggers.started_by(on, decorator, expected)
 
 
 def stub(

@@ -58,7 +58,7 @@ class Encoder:
         self.referred: dict[int, tuple[int, object]] = {}  # by id: the index of an object's reference, and the object
         self.classes: list[bytes] = []  # what the JSON does not say about objects of subclasses
         self.reordered: list[tuple[dict[str, object], list[object]]] = []  # dicts, and their items in sorted order
-        self.notes: list[tuple[dict[str, object], dict[str, object]]] = []  # references to what was pickled, and what is said of it beside the key
+        self.notes: list[tuple[dict[str, object], dict[str, object]]] = []  # references, and what is said of them beside the key
         self.shared = False  # a list, dict or set is in the value more than once
         self.frozen = False  # the value has a frozenset, whose repr cannot be used to sort it
         self._met: set[int] = set()  # the ids of those that were encoded
@@ -238,7 +238,10 @@ class Encoder:
         if "coflux._files" in sys.modules and isinstance(value, sys.modules["coflux._files"].File) and not self._shown:
             asset = sys.modules["coflux._files"].kept(value)
             self.referred[id(value)] = len(self.references), value
-            return {**self._refer(self._made(asset)), "file": True}
+            wrapper = {**self._refer(self._made(asset)), "file": True}
+            if value._origin:
+                self.notes.append((wrapper, {"origin": value._origin}))
+            return wrapper
         return None
 
     def _model(self, value: Any) -> object:

@@ -36,6 +36,12 @@ class File(_Path):
 
     # The asset that has the file, and how the file was when that was known.
     _kept = cast("tuple[Asset, tuple[int, ...]] | None", None)
+    _origin = cast("str | None", None)
+
+    @property
+    def origin(self) -> pathlib.Path | str | None:
+        """Where `new_files` has found the file: a `Path`, or a string such as "s3://bucket/a.csv". None for a file from anywhere else."""
+        return _Path(self._origin) if self._origin and self._origin.startswith("/") else self._origin
 
     if sys.version_info >= (3, 12):
 
@@ -77,7 +83,8 @@ class File(_Path):
         return _sheets.rows(self, columns, sheet, hidden, encoding, types or {})
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return (fetch, (kept(self),)) if keeper.get() else (File, (str(self),))  # copies and sub-processes need the path alone
+        made = (fetch, (kept(self),)) if keeper.get() else (File, (str(self),))  # copies and sub-processes need the path alone
+        return (*made, {"_origin": self._origin}) if self._origin else made
 
 
 # What makes an asset of a file, while a value is being passed on.
@@ -123,6 +130,7 @@ def fetch(source: Asset) -> File:
     entry = source.entries[0]
     directory = tempfile.mkdtemp(prefix=FILE_PREFIX, dir=None if _context.active() else _outside().name)
     file = File(entry._replace(path=entry.path.rpartition("/")[2]).restore(at=directory))
+    file._origin = source._origin
     if entry.path == file.name:
         os.utime(file, ns=(0, file.stat().st_mtime_ns - 10**9))  # a change within the same tick of the clock shows, too
         file._kept = source, _state(file)

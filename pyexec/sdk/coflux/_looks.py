@@ -9,6 +9,7 @@ from __future__ import annotations
 import copy
 import hashlib
 import json
+import time
 from collections.abc import Iterable, Iterator, KeysView, Sequence, Set, ValuesView
 from itertools import islice
 
@@ -41,7 +42,7 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
         _context.enter(context)
     if not source.has_state:
         digests = {_digest(source, thing): thing for thing in things}
-        things, state = [thing for digest, thing in digests.items() if digest not in before], dict.fromkeys(sorted(digests), 0)
+        things, state = [thing for digest, thing in digests.items() if digest not in before], _seen(before, digests, source.remember)
     for number, argument in enumerate(_batches(things, source.settings["batch"]), 1):
         value = context.serialize(argument, f"{source.__name__}() returned")
         context.submit({"module": target.module, "target": target.name, "type": "workflow", "arguments": [value]})
@@ -51,6 +52,14 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
         context.notify("checkpoint_update", {"set": {name: context.serialize(state, f"{source.__name__}() has put into its state")}})
     elif things:
         context.log(4, f"{source.__name__}() has left its state as it was, so its next look may find the same things again", {})
+
+
+def _seen(before: dict[str, int], present: Iterable[str], remember: int) -> dict[str, int]:
+    """The digests of the things that are not new: each with 0, or with the time since when it is gone."""
+    now = time.time_ns() // 10**6
+    gone = {digest: since or now for digest, since in before.items() if now - (since or now) < remember}
+    latest = sorted(gone, key=gone.__getitem__)[-MOST:] if remember else []
+    return dict(sorted({**{digest: gone[digest] for digest in latest}, **dict.fromkeys(present, 0)}.items()))
 
 
 def _things(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]:

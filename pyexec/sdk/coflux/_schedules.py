@@ -28,26 +28,34 @@ def parse(
         return None
     if schedule is not None and every is not None:
         raise ValueError("schedule and every exclude each other: give one of them")
-    for name, value in (("schedule", schedule), ("timezone", timezone), ("overlap", overlap), ("calendar", calendar)):
-        if value is not None and not isinstance(value, str):
-            raise TypeError(f"{name} must be a text, not {value!r}")
+    _check_strings(schedule=schedule, overlap=overlap)
     if overlap not in (None, "skip", "queue", "cancel", "allow"):
         raise ValueError(f"overlap must be 'skip', 'queue', 'cancel' or 'allow', not {overlap!r}")
-    if free_day not in (None, "skip", "before", "after"):
-        raise ValueError(f"free_day must be 'skip', 'before' or 'after', not {free_day!r}")
-    if free_day is not None and calendar is None:
-        raise ValueError("free_day says what happens on the free days of a calendar: give calendar=, too")
     out = {
         "cron": schedule,
         "every": None if every is None else milliseconds("every", every),
-        "timezone": timezone,
-        "calendar": calendar,
-        "freeDay": free_day,
+        **calendar_settings(timezone, calendar, free_day),
         "overlap": overlap,
         "catchUp": catch_up if catch_up in (None, "all") else milliseconds("catch_up", catch_up),
         "jitter": None if jitter is None else milliseconds("jitter", jitter),
     }
     return {name: value for name, value in out.items() if value is not None}
+
+
+def calendar_settings(timezone: object, calendar: object, free_day: object) -> dict[str, object]:
+    """The options that say which times a cron expression means, as a manifest has them."""
+    _check_strings(timezone=timezone, calendar=calendar)
+    if free_day not in (None, "skip", "before", "after"):
+        raise ValueError(f"free_day must be 'skip', 'before' or 'after', not {free_day!r}")
+    if free_day is not None and calendar is None:
+        raise ValueError("free_day says what happens on the free days of a calendar: give calendar=, too")
+    return {"timezone": timezone, "calendar": calendar, "freeDay": free_day}
+
+
+def _check_strings(**options: object) -> None:
+    for name, value in options.items():
+        if value is not None and not isinstance(value, str):
+            raise TypeError(f"{name} must be a text, not {value!r}")
 
 
 def watch(late_after: object, deadline: object, on_failure: object, module: str) -> dict[str, object] | None:

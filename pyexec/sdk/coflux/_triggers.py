@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import os
 
 from coflux._options import milliseconds, secret_names, tags
@@ -11,8 +12,8 @@ from coflux._target import Target
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Any
+    from collections.abc import Callable, Sequence
+    from typing import Any, Literal
 
     from coflux._decorators import Decorator
     from coflux._options import Duration, Names, Tags
@@ -45,6 +46,8 @@ class Source:
 class Trigger(Source):
     """A function that looks for new things: what @trigger makes of it. Call it like the function, for example in tests."""
 
+    remember = 0  # milliseconds
+
     def __init__(self, fn: Callable[..., Any], **settings: object) -> None:
         self.__name__: str = getattr(fn, "__name__", type(fn).__name__)
         super().__init__("function", [self.__name__], **settings)
@@ -71,35 +74,48 @@ def new_files(
     marker: str | None = None,
     batch: bool | int = False,
     existing: bool = True,
+    exclude: str | os.PathLike[str] | Sequence[str | os.PathLike[str]] = (),
+    identity: Literal["path", "content"] = "path",
+    name: str | None = None,
+    expect: str | None = None,
 ) -> Source:
     """Starts a workflow for each new or changed file: `@workflow(on=new_files("/drop/*.csv"))`.
 
     The first parameter of the workflow gets the path. If it is annotated as `File`, it gets a copy of the file, on whichever node the workflow runs.
 
     patterns: whole paths with `*`, `?`, `[...]` and `**`, or `s3://bucket/prefix/*.csv`. One that ends with a slash means all files of that folder.
-    node: the name of the node that has the folder. Without it, all nodes that serve the module have to see the same folder.
-    every: the pause between two looks.
-    rest: how long the size and the time of a file must stay the same before it counts as whole: 10 seconds if not given, and 0 for S3. Give 0 if
-        files get their names when they are whole.
-    marker: the file that says that another one is whole, instead of rest: an ending such as ".done", or a name such as "_SUCCESS".
+    node: the name of the node that has the folder. Without it, all nodes that serve the module are expected to see the same folder.
+    every: the polling interval.
+    rest: how long the size and the time of a file must stay the same before it counts as complete: 10 seconds if not given, and 0 for S3. Give 0 if
+        files get their names when they are complete.
+    marker: the file that says that others are complete: a suffix such as ".done", or a name such as "_SUCCESS", which applies to its folder and
+        all folders below. With a marker, rest is an additional wait.
     batch: True gives one run a list of all new files, and a number gives each run a list of at most so many.
-    existing: whether the files that the first look finds get runs, too.
+    existing: whether the files that the first poll finds get runs, too.
+    exclude: patterns of files and folders that get no runs, such as "done" or "*.bak". They match at any depth, unless they begin with a slash.
+    identity: with "content", a file gets no run if the same content has had one, so that moves and restored backups are ignored.
+    name: identifies the trigger in its workspace, so that it keeps its state when the workflow or the module is renamed.
+    expect: a cron expression, such as "0 8 * * *". If nothing has arrived by such a time, alerts for 'missed' say so. It follows the timezone
+        and the calendar of the workflow.
     """
     if not patterns:
         raise TypeError('new_files() needs a pattern, such as "/drop/*.csv"')
     texts = [_pattern(pattern) for pattern in patterns]
     if marker is not None and (not isinstance(marker, str) or not marker.strip(".") or "/" in marker or "*" in marker):
         raise ValueError(f"marker is an ending such as '.done' or a name such as '_SUCCESS', not {marker!r}")
-    if marker is not None and rest is not None:
-        raise ValueError("rest and marker exclude each other: give one of them")
     if rest is None:
         rest = 0 if marker or all(text.startswith("s3://") for text in texts) else 10
     if node is not None and (not isinstance(node, str) or not node):
         raise TypeError(f"node is the name of a node, as 'coflux nodes' shows it, not {node!r}")
-    return Source("files", texts, node=node, every=_every(every), rest=milliseconds("rest", rest), marker=marker, batch=_batch(batch), skipExisting=not existing)
+    if identity not in ("path", "content"):
+        raise ValueError(f"identity is 'path' or 'content', not {identity!r}")
+    return Source(
+        "files", texts, node=node, every=_every(every), rest=milliseconds("rest", rest), marker=marker, batch=_batch(batch), skipExisting=not existing,
+        exclude=_exclusions(exclude), byContent=identity == "content", **_common(name, expect),
+    )  # fmt: skip
 
 
-def finished(*workflows: str | Target[..., Any], failed: bool = False, result: bool = True) -> Source:
+def finished(*workflows: str | Target[..., Any], failed: bool = False, result: bool = True, name: str | None = None, expect: str | None = None) -> Source:
     """Starts a workflow each time that a run of another one has succeeded: `@workflow(on=finished("etl.load"))`.
 
     The first parameter of the workflow gets the result.
@@ -107,10 +123,12 @@ def finished(*workflows: str | Target[..., Any], failed: bool = False, result: b
     workflows: the other ones: the workflows themselves, "module.name", or only the name if the module is the same.
     failed: start when a run has failed for good, instead. The parameter gets a dict with `run`, `workflow` and `error`.
     result: with False, no parameter gets anything.
+    name: as for `new_files`.
+    expect: as for `new_files`.
     """
     if not workflows:
         raise TypeError('finished() needs a workflow, such as "etl.load"')
-    return Source("finished", [_workflow_name(each) for each in workflows], failed=bool(failed), bare=not result)
+    return Source("finished", [_workflow_name(each) for each in workflows], failed=bool(failed), bare=not result, **_common(name, expect))
 
 
 def trigger(
@@ -122,34 +140,50 @@ def trigger(
     batch: bool | int = False,
     requires: Tags | None = None,
     secrets: Names = (),
+    remember: Duration = 0,
+    name: str | None = None,
+    expect: str | None = None,
 ) -> Trigger:
-    """Makes a function look for new things. `@workflow(on=function)` starts a run for each thing in the list that it returns.
+    """Makes a function poll for new things. `@workflow(on=function)` starts a run for each thing in the list that it returns.
 
-    If the function has a parameter, it gets a dict that the mesh keeps from look to look, and returns only what is new. A function without
+    If the function has a parameter, it gets a dict that the mesh keeps from poll to poll, and returns only what is new. A function without
     a parameter returns all that is there, and new is what it did not return the time before.
 
     fn: the function, if `@trigger` is written without parentheses.
-    every: the pause between two looks.
-    timeout: the time after which a look is ended and has failed.
+    every: the polling interval.
+    timeout: the time after which a poll is ended and has failed.
     batch: True gives one run a list of all new things, and a number gives each run a list of at most so many.
-    requires: tags of the nodes that can look; by default, those of the workflow.
+    requires: tags of the nodes that can poll; by default, those of the workflow.
     secrets: names of secrets that the function finds in os.environ.
+    remember: for a function without a parameter, how long a thing that it no longer returns is not new when it comes back, such as "30d".
+    name: as for `new_files`.
+    expect: as for `new_files`.
     """
     limit = milliseconds("timeout", timeout)
     if not 0 < limit <= 30 * 60_000:
         raise ValueError(f"the timeout of a trigger is at most 30 minutes, and not 0: {timeout!r}. Leave long work to the workflow")
     settings = dict(every=_every(every), timeout=limit, batch=_batch(batch), requires=tags(requires), secrets=list(secret_names(secrets)))
+    settings.update(_common(name, expect))
     if fn is not None and not callable(fn):
         raise TypeError(f"trigger() takes its options by name: write @trigger(every={fn!r})")
 
     def decorate(fn: Callable[..., Any]) -> Trigger:
-        return Trigger(fn, **settings)
+        made = Trigger(fn, **settings)
+        made.remember = milliseconds("remember", remember)
+        if made.remember and made.has_state:
+            raise TypeError(f"remember is for a function without a parameter: {made.__name__} decides with its state what is new")
+        return made
 
     return decorate if fn is None else decorate(fn)  # type: ignore[return-value]  # to type checkers, a call of a Trigger gives anything
 
 
-def started_by(on: object, decorator: Decorator) -> Decorator:
-    """The decorator of a workflow with on=."""
+def expects(on: object) -> bool:
+    """Whether a trigger has expect=, which uses the time zone and the calendar of its workflow."""
+    return isinstance(on, Source) and bool(on.settings.get("expect"))
+
+
+def started_by(on: object, decorator: Decorator, calendar: dict[str, object]) -> Decorator:
+    """The decorator of a workflow with on=. calendar has the settings for expect=."""
     if isinstance(on, (list, tuple)):
         raise TypeError("on= takes one trigger. new_files() and finished() take several patterns or workflows; for other mixtures, write a small workflow for each")
     if isinstance(on, Target):
@@ -168,6 +202,9 @@ def started_by(on: object, decorator: Decorator) -> Decorator:
             raise ValueError(f"{target.name} would start itself for ever: use recurrent=True or a schedule for that")
         _needs_defaults(f"{target.name} has a trigger", target.parameters, names if bare else names[1:])
         target.on = on
+        if calendar:
+            target.on = copy.copy(on)  # other workflows may share it
+            target.on.settings = {**on.settings, **calendar}
         return target
 
     return decorate
@@ -187,6 +224,23 @@ def _pattern(pattern: object) -> str:
     if not text.startswith(("/", "s3://")):
         raise ValueError(f"{text!r} has to begin with / or s3://, because each node has another current directory. Beside the module, it is Path(__file__).parent / {text!r}")
     return text
+
+
+def _exclusions(exclude: object) -> list[str]:
+    given = exclude if isinstance(exclude, (list, tuple)) else [exclude]
+    texts = [os.fspath(each) if isinstance(each, os.PathLike) else each for each in given]
+    if not all(isinstance(text, str) and text for text in texts):
+        raise TypeError(f'exclude is a pattern or a list of patterns, such as ["done", "*.bak"], not {exclude!r}')
+    return [os.path.expanduser(text) if text.startswith("~/") else text for text in texts]
+
+
+def _common(name: object, expect: object) -> dict[str, object]:
+    """The options that all kinds of triggers have. The node checks the cron expression."""
+    if name is not None and (not isinstance(name, str) or not name.strip()):
+        raise TypeError(f'the name of a trigger is a string, such as "invoices", not {name!r}')
+    if expect is not None and (not isinstance(expect, str) or not expect.strip()):
+        raise TypeError(f'expect is a cron expression, such as "0 8 * * *", not {expect!r}')
+    return {"name": name, "expect": expect}
 
 
 def _workflow_name(given: object) -> str:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import datetime
 import tempfile
+import time
 import unittest
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 from coflux import File, _codec, _context, _looks, finished, new_files, task, trigger, workflow
 
@@ -31,6 +33,14 @@ class Declaring(unittest.TestCase):
             declared(new_files("s3://b/"), by_path, secrets=["AWS_REGION", "OTHER"]), {"kind": "files", "what": ["s3://b/"], "every": 10_000, "secrets": ["AWS_REGION"]}
         )
 
+    def test_expect_follows_the_calendar_of_each_workflow(self) -> None:
+        source = new_files("/drop", exclude="done", identity="content", name="drop", expect="0 8 * * *")
+        plain = {"kind": "files", "what": ["/drop"], "every": 10_000, "rest": 10_000, "exclude": ["done"], "byContent": True, "name": "drop", "expect": "0 8 * * *"}
+        definition = workflow(on=source, timezone="Europe/Berlin", calendar="de")(takes_one).definition
+        self.assertEqual(definition["trigger"], {**plain, "timezone": "Europe/Berlin", "calendar": "de"})
+        self.assertNotIn("schedule", definition)
+        self.assertEqual(declared(source, takes_one), plain)
+
     def test_names_of_workflows(self) -> None:
         def after() -> None: ...
 
@@ -44,7 +54,12 @@ class Declaring(unittest.TestCase):
 
         for mistake, sentence in [
             (lambda: new_files("inbox/*.csv"), r"Path\(__file__\).parent / 'inbox/\*.csv'"),
-            (lambda: new_files("/a", rest=1, marker=".done"), "exclude each other"),
+            (lambda: new_files("/a", exclude=["done", 7]), "a list of patterns"),
+            (lambda: new_files("/a", identity="hash"), "'path' or 'content'"),
+            (lambda: new_files("/a", name=""), "name of a trigger"),
+            (lambda: new_files("/a", expect=8), "cron expression"),
+            (lambda: declared(new_files("/a"), one, timezone="Europe/Berlin"), "give schedule="),
+            (lambda: trigger(remember="1d")(one), "without a parameter"),
             (lambda: new_files("/a", every=0.1), "at least a second"),
             (lambda: new_files("/a", batch="all"), "batch is True"),
             (lambda: declared(new_files("/a"), two), "other needs a default"),
@@ -121,6 +136,13 @@ class Looking(unittest.TestCase):
 
         node = self.node(there)
         self.assertEqual([node.look(), node.look(), node.look()], [["a", {"x": 1, "y": {2, 3}}], ["b"], ["a"]])
+
+    def test_remember_bridges_an_empty_answer(self) -> None:
+        answers = iter([["a"], [], ["a", "b"], [], [], ["a"]])
+        node = self.node(lambda: next(answers), remember="1h")
+        self.assertEqual([node.look() for _ in range(4)], [["a"], [], ["b"], []])
+        with mock.patch("time.time_ns", return_value=time.time_ns() + 2 * 3600 * 10**9):
+            self.assertEqual([node.look(), node.look()], [[], ["a"]])
 
     def test_what_is_no_list_is_refused(self) -> None:
         for value in ("text", {"id": 1}, 7):

@@ -1,4 +1,4 @@
-// What starts workflows when something happens: what each trigger watches, how its latest look went, and its latest runs.
+// What starts workflows when something happens: what each trigger watches, how its latest poll went, and its latest runs.
 
 import { insist, post, sentence, topic } from "../api.js";
 import { now } from "../connection.js";
@@ -33,7 +33,7 @@ function since(at) {
   return `${ms < 60_000 ? `${Math.round(ms / 1000)} s` : ago(ms)} ago`;
 }
 
-function fails(t) { return Boolean(t.reason || (!t.paused && (t.trouble || t.looked?.error))); }
+function fails(t) { return Boolean(t.reason || t.overdue || (!t.paused && (t.trouble || t.looked?.error))); }
 
 function Trigger({ workspace, name, trigger: t, opened, done }) {
   const [open, setOpen] = useState(opened);
@@ -59,14 +59,17 @@ function Trigger({ workspace, name, trigger: t, opened, done }) {
       <span class="buttons">${button(t.paused ? "Start" : "Pause", "", () => act(t.paused ? "resume" : "pause"))} ${looks && button("Test", "What would it find now? This starts nothing", test)}</span>
     </div>
     ${problem && html`<p class="problem" role="alert">${problem}</p>`}
+    ${open && t.resembles && html`<p class="quiet">It looks like ${t.resembles} under a new name, and has started without that trigger's state.</p>`}
     ${open && html`<div class="times looks">
-      ${trial && html`<div role="status"><h3>Test</h3>${trial === "looking" ? html`<p class="quiet">It is looking...</p>` : html`<${Look} look=${trial} trial />`}</div>`}
-      ${looks && html`<div><h3>Latest look</h3>${t.looked?.at ? html`<${Look} look=${t.looked} />` : html`<p class="quiet">None is known to the node that leads.</p>`}
-        <p class="quiet">It looks every ${duration(t.source.every).replace(/ 0 (s|min)$|\.0(?= s)/, "")}.</p>
-        <p class="buttons">${!t.paused && button("Look now", "", () => act("look"))} <${Forget} button=${button} forget=${() => act("forget")} /></p></div>`}
+      ${trial && html`<div role="status"><h3>Test</h3>${trial === "looking" ? html`<p class="quiet">Polling...</p>` : html`<${Look} look=${trial} trial />`}</div>`}
+      ${looks && html`<div><h3>Latest poll</h3>${t.looked?.at ? html`<${Look} look=${t.looked} />` : html`<p class="quiet">None is known to the node that leads.</p>`}
+        <p class="quiet">It polls every ${duration(t.source.every).replace(/ 0 (s|min)$|\.0(?= s)/, "")}.</p>
+        ${t.expectedBy && !t.overdue && html`<p class="quiet">Something is expected by ${clock(t.expectedBy)}.</p>`}
+        <p class="buttons">${!t.paused && button("Poll now", "", () => act("look"))} <${Forget} button=${button} forget=${() => act("forget")} /></p></div>`}
       <div><h3>Latest runs</h3>${!last && html`<p class="quiet">It has started none yet.</p>`}
-        ${t.past.toReversed().map((p) => html`<p key=${p.runId}><a href=${href("run", [p.runId])}>${clock(p.at)}</a> ${looks ? "for" : "after"} ${visible(p.what)}</p>`)}
-        <p><a href=${href("workflows", [t.module, t.target])}>The workflow, with all its runs</a></p></div>
+        ${t.past.toReversed().map((p) => html`<p key=${p.runId}>${p.status && html`<i class=${`state ${p.status}`} role="img" aria-label=${p.status} title=${p.status}></i> `}
+          <a href=${href("run", [p.runId])}>${clock(p.at)}</a> ${looks ? "for" : "after"} ${visible(p.what)}${p.error && html` <span class="bad">${visible(p.error)}</span>`}</p>`)}
+        <p><a href=${href("workflows", [t.module, t.target])}>The workflow, with all its runs</a>${last && html` · <a href=${href("runs", [], { q: `failed workflow:${name}` })}>Failed runs</a>`}</p></div>
     </div>`}
   </div>`;
 }
@@ -75,8 +78,10 @@ function Trigger({ workspace, name, trigger: t, opened, done }) {
 function State({ trigger: t }) {
   const waiting = t.waiting > 0 ? `, ${count(t.waiting, "run")} still to start` : "";
   if (t.paused) return html`<span class=${t.reason ? "bad" : "wait"}>paused${t.pausedBy && ` by ${t.pausedBy}`}${t.reason && `: ${visible(t.reason)}`}${waiting}</span>`;
+  if (t.overdue && !t.trouble && !t.looked?.error) return html`<span class="bad">${visible(t.overdue)}</span>`;
+  if (!fails(t) && t.looked?.warning) return html`<span class="wait">${visible(t.looked.warning)}</span>`;
   if (fails(t)) return html`<span class="bad">${visible(t.looked?.error ? `${t.looked.node ? `on ${t.looked.node}: ` : ""}${t.looked.error}` : t.trouble)}</span>`;
-  const looked = t.looked?.at ? `looked ${since(t.looked.at)}` : "watches";
+  const looked = t.looked?.at ? `polled ${since(t.looked.at)}` : "watches";
   return html`<span>${looked}${waiting}${t.looked?.waits && html`<span class="quiet">, ${visible(t.looked.waits)}</span>`}</span>`;
 }
 
@@ -87,6 +92,7 @@ function Look({ look, trial }) {
     ${look.found.map((what, i) => html`<p key=${i}><code>${visible(what)}</code></p>`)}
     ${look.runs > look.found.length && html`<p class="quiet">and ${(look.runs - look.found.length).toLocaleString("en")} more</p>`}
     ${look.waits && html`<p>It ${visible(look.waits)}</p>`}
+    ${look.warning && html`<p class="wait">${visible(look.warning)}</p>`}
     ${look.notes.map((note) => html`<p key=${note} class="quiet">${visible(note)}</p>`)}
     ${look.output.length > 0 && html`<pre tabindex="0">${look.output.map(visible).join("\n")}</pre>`}`;
 }
@@ -94,7 +100,7 @@ function Look({ look, trial }) {
 /** Asks first, because all that is there gets a run again. */
 function Forget({ button, forget }) {
   const [asks, setAsks] = useState(false);
-  if (!asks) return button("Forget", "Empty its memory", () => setAsks(true));
-  return html`<span role="alert">At its next look, all that is there gets a run again.</span>
+  if (!asks) return button("Forget", "Clear its state", () => setAsks(true));
+  return html`<span role="alert">At its next poll, all that is there gets a run again.</span>
     ${button("Forget everything", "", () => { setAsks(false); forget(); })} <button onClick=${() => setAsks(false)}>Keep</button>`;
 }

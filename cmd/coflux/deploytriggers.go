@@ -1,0 +1,174 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// renameOptions say what happens to triggers that look renamed by a deployment or a rollback.
+type renameOptions struct {
+	carryOver bool
+	yes       bool // do not ask
+}
+
+func (o *renameOptions) AddFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.carryOver, "carry-over", false, "give triggers that look renamed the state and pause of the old ones, without asking")
+}
+
+// triggerChanges are what a deployment has done to the triggers of its workspace, by name.
+type triggerChanges struct {
+	Added   []string          `json:"added"`
+	Removed []string          `json:"removed"`
+	Changed []string          `json:"changed"` // they watch something else
+	Renamed map[string]string `json:"renamed"` // the old names, by the new ones
+}
+
+// introduce calls send to make a version the current one, and reports what that does to triggers. If
+// one looks renamed, it asks or warns first, and calls send again.
+func (o *renameOptions) introduce(ctx context.Context, a *app, c *client.Client, workspace string, send func(client.Renames) error) (*triggerChanges, error) {
+	before, _ := c.Triggers(ctx, workspace, "") // older nodes have none
+	err := send(client.Renames{Confirm: !o.carryOver, CarryOver: o.carryOver})
+	var refused *client.Error
+	if errors.As(err, &refused) && refused.Code == client.CodeTriggerRenamed {
+		var renamed map[string]string
+		if err := json.Unmarshal(refused.Details, &renamed); err != nil {
+			return nil, refused
+		}
+		carryOver, err := o.ask(a, renamed, before.Value)
+		if err != nil {
+			return nil, err
+		}
+		if err := send(client.Renames{CarryOver: carryOver}); err != nil {
+			return nil, err
+		}
+	} else if err != nil {
+		return nil, err
+	}
+	after, err := c.Triggers(ctx, workspace, "")
+	if err != nil || before.Value == nil {
+		return nil, nil
+	}
+	changes := a.reportTriggers(before.Value, after.Value)
+	warnOfExpectations(ctx, a, c, workspace, after.Value)
+	return changes, nil
+}
+
+// ask reports whether the triggers that look renamed are to keep their state.
+func (o *renameOptions) ask(a *app, renamed map[string]string, before map[string]client.Trigger) (carryOver bool, err error) {
+	for _, name := range slices.Sorted(maps.Keys(renamed)) {
+		old, effect := before[renamed[name]], "everything that it has processed gets another run"
+		if old.Source.SkipExisting {
+			effect = "files that have no run yet never get one"
+		} else if old.Source.Kind == "finished" {
+			effect = "the runs that it has still to start are dropped"
+		}
+		if old.Paused {
+			effect += ", and it is no longer paused"
+		}
+		a.say("warning: the trigger %s looks like %s under a new name. Without the old state, %s.", name, renamed[name], effect)
+	}
+	readLine := a.terminalInput()
+	if o.yes || readLine == nil {
+		a.say("The state is not carried over. That takes --carry-over, or a name= on the trigger before it is renamed.")
+		return false, nil
+	}
+	for {
+		fmt.Fprint(a.stderr, "Carry over the state and pause? [Y/n] ")
+		answer, err := readLine()
+		if err != nil {
+			return false, outcomeError{errors.New("nothing was changed")}
+		}
+		switch strings.ToLower(strings.TrimSpace(answer)) {
+		case "", "y", "yes":
+			return true, nil
+		case "n", "no":
+			return false, nil
+		}
+	}
+}
+
+// reportTriggers prints and returns the differences, nil if there are none.
+func (a *app) reportTriggers(before, after map[string]client.Trigger) *triggerChanges {
+	changes := &triggerChanges{Added: []string{}, Removed: []string{}, Changed: []string{}, Renamed: map[string]string{}}
+	for _, name := range slices.Sorted(maps.Keys(after)) {
+		t := after[name]
+		old, existed := before[name]
+		paused := ""
+		if t.Paused {
+			paused = " (paused)"
+		}
+		if _, renamed := before[t.Succeeds]; renamed && !existed {
+			changes.Renamed[name] = t.Succeeds
+			a.say("trigger renamed: %s to %s, with its state%s", t.Succeeds, name, paused)
+			old, existed = before[t.Succeeds]
+		} else if !existed {
+			changes.Added = append(changes.Added, name)
+			earlier := ""
+			if t.Succeeds != "" {
+				earlier = ", with the state of " + t.Succeeds
+			}
+			a.say("trigger added: %s watches %s%s%s", name, t.Watches, earlier, paused)
+		}
+		if effect := changeEffect(old.Source, t.Source); existed && effect != "" {
+			changes.Changed = append(changes.Changed, name)
+			a.say("trigger changed: %s watches %s%s", name, t.Watches, effect)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		if _, stays := after[name]; !stays && !slices.Contains(slices.Collect(maps.Values(changes.Renamed)), name) {
+			changes.Removed = append(changes.Removed, name)
+			a.say("trigger removed: %s watched %s", name, before[name].Watches)
+		}
+	}
+	if len(changes.Added)+len(changes.Removed)+len(changes.Changed)+len(changes.Renamed) == 0 {
+		return nil
+	}
+	return changes
+}
+
+// changeEffect completes a sentence about a trigger that watches something else, "" if it does not.
+func changeEffect(old, s client.Source) string {
+	switch {
+	case old.Kind == s.Kind && slices.Equal(old.What, s.What) && slices.Equal(old.Exclude, s.Exclude):
+		return ""
+	case s.Kind != "files":
+		return "."
+	case s.SkipExisting:
+		return ". Files that match for the first time get runs, unless they are older than the trigger (existing=False)."
+	}
+	return ". All files that match for the first time get runs, also old ones."
+}
+
+// warnOfExpectations warns of each expect= that cannot raise an alert.
+func warnOfExpectations(ctx context.Context, a *app, c *client.Client, workspace string, triggers map[string]client.Trigger) {
+	var alerts client.Document[[]client.Alert]
+	for _, name := range slices.Sorted(maps.Keys(triggers)) {
+		t := triggers[name]
+		if t.Source.Expect == "" {
+			continue
+		}
+		if t.ExpectedBy == 0 && t.Overdue != "" {
+			a.say("warning: trigger %s: %s", name, t.Overdue)
+		}
+		if alerts.Raw == nil {
+			var err error
+			if alerts, err = c.Alerts(ctx, workspace); err != nil { // the user may lack the role
+				continue
+			}
+		}
+		if !slices.ContainsFunc(alerts.Value, func(alert client.Alert) bool {
+			return slices.Contains(alert.On, "missed") && (alert.Workflow == nil || *alert.Workflow == name)
+		}) {
+			a.say("warning: trigger %s has expect=, but no alert on 'missed' covers it, so nobody is notified: see 'coflux alerts add --help'", name)
+		}
+	}
+}

@@ -1,0 +1,266 @@
+package leader
+
+import (
+	"cmp"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+const (
+	// A survey waits for the first answer for surveyTimeout, and then for the others for surveyGrace.
+	surveyTimeout, surveyGrace = 2 * time.Minute, 2 * time.Second
+	// probeSchema is the schema number from which agents answer probes.
+	probeSchema = 3
+)
+
+// visibility records which nodes see the directories of a file trigger. A share that is not mounted
+// looks like an empty directory, so one node cannot tell; the leader compares the first files that
+// each of them sees, before each poll. looks.mu guards it.
+type visibility struct {
+	of map[string]scheduler.Visibility // by session
+	// wanted has the sessions for which placement is waiting.
+	wanted map[string]bool
+	survey *survey // the latest
+	// fresh means that a survey has ended and no poll has followed it.
+	fresh bool
+	// empty means that no node saw a file, so the survey has shown nothing.
+	empty bool
+	// problem describes how the nodes differ, and repeats counts the surveys in a row that found one.
+	// hidden means that a node has files which the polls miss.
+	problem string
+	hidden  bool
+	repeats int
+}
+
+// survey is one round of probes.
+type survey struct {
+	id       string
+	sessions []*state.Session
+	pending  map[string]wire.Conn
+	answers  map[string]*wire.Probed
+	deadline time.Duration
+	ended    bool
+}
+
+func (k *looks) visibilityLocked(key triggerKey) *visibility {
+	if k.visible[key] == nil {
+		k.visible[key] = &visibility{of: map[string]scheduler.Visibility{}, wanted: map[string]bool{}}
+	}
+	return k.visible[key]
+}
+
+// visibility implements scheduler.Soft.Visibility.
+func (k *looks) visibility(t *state.Trigger, session string) scheduler.Visibility {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	v := k.visibilityLocked(triggerKey{t.Workspace, t.Name()})
+	if v.of[session] == scheduler.VisibilityUnknown {
+		v.wanted[session] = true
+	}
+	return v.of[session]
+}
+
+// surveyedLocked reports whether a poll can follow now. If not, it makes sure that a survey runs.
+func (k *looks) surveyedLocked(view *state.View, t *state.Trigger) bool {
+	if !t.Source.OnAllNodes() {
+		return true
+	}
+	v := k.visibilityLocked(triggerKey{t.Workspace, t.Name()})
+	if !v.fresh {
+		k.beginSurveyLocked(view, t, v)
+	}
+	return v.fresh
+}
+
+func (k *looks) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibility) {
+	if v.survey != nil && !v.survey.ended {
+		return
+	}
+	able, _, _ := scheduler.Lookers(view, t)
+	s := &survey{id: rand.Text(), pending: map[string]wire.Conn{}, answers: map[string]*wire.Probed{}, deadline: k.l.Clock() + surveyTimeout}
+	for _, session := range able {
+		if conn := k.l.Agents.Conn(session.ID); conn != nil {
+			s.sessions, s.pending[session.ID] = append(s.sessions, session), conn
+		}
+	}
+	for session := range v.wanted {
+		if s.pending[session] == nil { // it cannot be asked, because it has other tags or other code
+			v.of[session] = scheduler.DirectoryVisible
+		}
+	}
+	maps.DeleteFunc(v.of, func(session string, _ scheduler.Visibility) bool { return view.Session(session) == nil })
+	v.survey, v.fresh = s, false
+	alone := len(s.sessions) == 1 && v.of[s.sessions[0].ID] != scheduler.DirectoryMissing
+	if alone || slices.ContainsFunc(s.sessions, func(s *state.Session) bool { return s.Schema < probeSchema }) {
+		for _, session := range s.sessions {
+			v.of[session.ID] = scheduler.DirectoryVisible
+		}
+		s.sessions, s.pending, v.problem = nil, nil, ""
+	}
+	for _, conn := range s.pending {
+		conn.Send(&wire.Frame{Probe: &wire.Probe{ID: s.id, Workspace: t.Workspace, Trigger: t.Name(), Source: t.Source}})
+	}
+	if len(s.pending) == 0 {
+		k.endSurveyLocked(triggerKey{t.Workspace, t.Name()}, v)
+	}
+}
+
+// tickSurveysLocked ends the surveys whose time is up, and begins those that placement waits for.
+func (k *looks) tickSurveysLocked(view *state.View) {
+	for key, v := range k.visible {
+		t := view.Trigger(key.workspace, key.name)
+		switch s := v.survey; {
+		case t == nil || t.Removed || !t.Source.OnAllNodes():
+			if delete(k.visible, key); len(v.wanted) > 0 {
+				k.l.kick()
+			}
+		case s != nil && !s.ended:
+			maps.DeleteFunc(s.pending, func(session string, conn wire.Conn) bool { return k.l.Agents.Conn(session) != conn })
+			if len(s.pending) == 0 || k.l.Clock() >= s.deadline {
+				k.endSurveyLocked(key, v)
+			}
+		default:
+			v.fresh = v.fresh && k.l.Clock() < s.deadline
+			if len(v.wanted) > 0 {
+				k.beginSurveyLocked(view, t, v)
+			}
+		}
+	}
+}
+
+// probed takes the answer of an agent. One that comes after its survey has ended still counts.
+func (k *looks) probed(session string, answer *wire.Probed) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	key := triggerKey{answer.Workspace, answer.Trigger}
+	v := k.visible[key]
+	if v == nil || v.survey == nil || v.survey.id != answer.ID || v.survey.pending[session] == nil {
+		return
+	}
+	s := v.survey
+	delete(s.pending, session)
+	s.answers[session], s.deadline = answer, min(s.deadline, k.l.Clock()+surveyGrace)
+	if len(s.pending) == 0 || s.ended {
+		k.endSurveyLocked(key, v)
+		k.dispatchLocked()
+	}
+}
+
+func (k *looks) endSurveyLocked(key triggerKey, v *visibility) {
+	before, poller := maps.Clone(v.of), ""
+	if w := k.of[key]; w != nil {
+		poller = w.node
+	}
+	v.judge(poller)
+	v.survey.ended, v.survey.deadline, v.fresh = true, k.l.Clock()+surveyGrace, true
+	if len(v.wanted) > 0 || !maps.Equal(before, v.of) {
+		k.l.kick() // placement asks again for sessions that are still unknown
+	}
+	clear(v.wanted)
+}
+
+// judge compares each answer with the one that most nodes agree with.
+func (v *visibility) judge(poller string) {
+	s := v.survey
+	best := s.reference(poller)
+	var reference *wire.Probed
+	if best != nil {
+		reference = s.answers[best.ID]
+	}
+	v.empty = reference != nil && len(slices.Concat(reference.Samples...)) == 0
+	var problems []string
+	hidden := false
+	for _, session := range s.sessions {
+		problem := ""
+		switch a := s.answers[session.ID]; {
+		case reference == nil: // all have failed, and the poll is going to say why
+			v.of[session.ID] = scheduler.DirectoryVisible
+		case a == nil:
+			v.of[session.ID] = cmp.Or(v.of[session.ID], scheduler.DirectoryMissing)
+		case a.Error != "":
+			problem = "on " + session.NodeName + ", " + a.Error
+		case missed(a, reference) != "":
+			problem, hidden = fmt.Sprintf("%s has %s, which %s does not see", session.NodeName, missed(a, reference), best.NodeName), true
+		case missed(reference, a) != "":
+			problem = fmt.Sprintf("%s does not see %s, which %s has", session.NodeName, missed(reference, a), best.NodeName)
+		case v.empty:
+			v.of[session.ID] = cmp.Or(v.of[session.ID], scheduler.DirectoryVisible)
+		default:
+			v.of[session.ID] = scheduler.DirectoryVisible
+		}
+		if problem != "" {
+			v.of[session.ID], problems = scheduler.DirectoryMissing, append(problems, problem)
+		}
+	}
+	switch {
+	case len(problems) > 0:
+		v.problem, v.hidden, v.repeats = strings.Join(problems[:min(len(problems), 3)], "; "), hidden, v.repeats+1
+	case v.empty && slices.ContainsFunc(s.sessions, func(s *state.Session) bool { return v.of[s.ID] == scheduler.DirectoryMissing }):
+		v.hidden = false
+	default:
+		v.problem, v.hidden, v.repeats = "", false, 0
+	}
+}
+
+// reference returns the session whose files the most nodes see, nil if no node could list them.
+func (s *survey) reference(poller string) (best *state.Session) {
+	var top []int
+	for _, session := range s.sessions {
+		a := s.answers[session.ID]
+		if a == nil || a.Error != "" {
+			continue
+		}
+		agreeing, files, stays := 0, 0, 0
+		for i, sample := range a.Samples {
+			files += len(sample)
+			for _, other := range s.answers {
+				if i < len(other.Samples) && overlap(sample, other.Samples[i]) {
+					agreeing++
+				}
+			}
+		}
+		if session.Node == poller {
+			stays = 1
+		}
+		if score := []int{agreeing, files, stays}; slices.Compare(score, top) > 0 {
+			best, top = session, score
+		}
+	}
+	return best
+}
+
+// missed returns a file of a from a directory of which b sees none of the same files, or "".
+func missed(a, b *wire.Probed) string {
+	for i, sample := range a.Samples {
+		if len(sample) > 0 && (i >= len(b.Samples) || !overlap(sample, b.Samples[i])) {
+			return sample[0]
+		}
+	}
+	return ""
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(path string) bool { return slices.Contains(b, path) })
+}
+
+// annotate adds to the result of a poll how the nodes differ. A file that arrives or leaves during a
+// survey makes a difference, too, so it takes several surveys in a row.
+func (v *visibility) annotate(said *wire.Looked, surveys int) {
+	if v == nil || v.problem == "" || v.repeats < surveys {
+		return
+	}
+	text := "the nodes see different folders: " + v.problem + ". Mount the share on all of them, or give node="
+	if v.hidden && said.Error == "" {
+		said.Error = text
+	} else {
+		said.Warning = text
+	}
+}

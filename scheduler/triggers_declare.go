@@ -1,0 +1,346 @@
+package scheduler
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// CodeTriggerRenamed refuses a deployment with ConfirmRenames. The details map the new names of the
+// triggers to the old ones.
+const CodeTriggerRenamed = "trigger_renamed"
+
+// maxMoved is how many arrivals can move to a renamed trigger, because they do so in one transaction.
+const maxMoved = 200
+
+// registration says who registers modules, and how.
+type registration struct {
+	// node is the id of the node or worker, "" for a user.
+	node string
+	// paused makes new schedules and triggers begin paused.
+	paused bool
+	// confirmRenames and carryOver are those of Deploy.
+	confirmRenames, carryOver bool
+}
+
+// redeclaration has the trigger rows that a registration changes. Nothing is written before all of
+// them are known, so that the view shows the triggers as they were (RULES.md 11).
+type redeclaration struct {
+	*decision
+	registration
+	workspace string
+	modules   map[string]bool
+	rows      map[string]*state.Trigger // by name
+	// from has the trigger whose state a row takes over, by the name of the row.
+	from map[string]*state.Trigger
+}
+
+// declareTriggers adds, changes and removes triggers, so that modules have those that their code
+// declares. A trigger keeps its state whatever changes, so that new code starts nothing twice.
+func (d *decision) declareTriggers(workspace string, modules []ModuleManifest, how registration) error {
+	r := &redeclaration{decision: d, registration: how, workspace: workspace,
+		modules: map[string]bool{}, rows: map[string]*state.Trigger{}, from: map[string]*state.Trigger{}}
+	for _, m := range modules {
+		r.modules[m.Module] = true
+		r.compare(m)
+	}
+	if err := r.followNames(); err != nil {
+		return err
+	}
+	if err := r.guessRenames(); err != nil {
+		return err
+	}
+	return r.write()
+}
+
+func (r *redeclaration) compare(m ModuleManifest) {
+	declared := map[string]bool{}
+	for _, w := range m.Workflows {
+		if declared[w.Name] = w.Trigger != nil; w.Trigger == nil {
+			continue
+		}
+		t := &state.Trigger{Workspace: r.workspace, Module: m.Module, Target: w.Name, Paused: r.paused}
+		if old := r.Trigger(r.workspace, t.Name()); old != nil {
+			if !old.Removed && old.Source.Digest() == w.Trigger.Digest() {
+				continue
+			}
+			*t = *old
+		}
+		t.Source, t.Removed, t.Trouble = *w.Trigger, false, ""
+		outdate(t)
+		r.rows[t.Name()] = t
+	}
+	for old := range r.DeclaredTriggers(r.workspace, m.Module) {
+		if !old.Removed && !declared[old.Target] {
+			t := *old
+			t.Removed, t.Trouble = true, ""
+			r.rows[t.Name()] = &t
+		}
+	}
+}
+
+// declared returns the changed rows that are not removed, by name.
+func (r *redeclaration) declared() (rows []*state.Trigger) {
+	for _, name := range slices.Sorted(maps.Keys(r.rows)) {
+		if t := r.rows[name]; !t.Removed {
+			rows = append(rows, t)
+		}
+	}
+	return rows
+}
+
+// after returns a trigger as the registration leaves it.
+func (r *redeclaration) after(t *state.Trigger) *state.Trigger { return cmp.Or(r.rows[t.Name()], t) }
+
+// followNames finds the renames that are certain: those of triggers with name=, and those that undo
+// an earlier rename, as a rollback does.
+func (r *redeclaration) followNames() error {
+	claimed := map[string]string{}
+	for _, t := range r.declared() {
+		old, name := r.Trigger(r.workspace, t.Name()), t.Source.Name
+		if old != nil && old.Removed && name == "" {
+			if last := r.lastSuccessor(old); last != nil && r.after(last).Removed {
+				r.from[t.Name()] = last
+			}
+		}
+		if name == "" || old != nil && !old.Removed && old.Source.Name == name {
+			continue
+		}
+		rival, holder := claimed[name], r.holder(r.workspace, name)
+		if holder != nil && holder.Name() != t.Name() {
+			r.from[t.Name()] = holder
+			// A node registers only the modules that it has now, so a renamed one is never removed.
+			if h := r.after(holder); !h.Removed && h.Source.Name == name && (r.node == "" || r.modules[h.Module]) {
+				rival = h.Name()
+			}
+		}
+		if rival != "" {
+			return refuse(CodeBadRequest, "the triggers of %s and %s both have name=%q: give each a name of its own", rival, t.Name(), name)
+		}
+		claimed[name] = t.Name()
+	}
+	return nil
+}
+
+// holder returns the trigger that has the current state for a name=, nil if none has.
+func (d *decision) holder(workspace, name string) *state.Trigger {
+	for t := range d.Triggers(workspace) {
+		if t.Source.Name == name && t.Successor == "" {
+			return t
+		}
+	}
+	return nil
+}
+
+// lastSuccessor returns the trigger that has the state of t now, nil if t has handed it to none.
+func (d *decision) lastSuccessor(t *state.Trigger) (last *state.Trigger) {
+	for seen := map[string]bool{t.Name(): true}; t.Successor != "" && !seen[t.Successor]; last = t {
+		seen[t.Successor] = true
+		if t = d.Trigger(t.Workspace, t.Successor); t == nil {
+			break
+		}
+	}
+	return last
+}
+
+// guessRenames finds the added triggers that look like others under a new name.
+func (r *redeclaration) guessRenames() error {
+	added := slices.DeleteFunc(r.declared(), func(t *state.Trigger) bool {
+		old := r.Trigger(r.workspace, t.Name())
+		return r.from[t.Name()] != nil || old != nil && !old.Removed
+	})
+	if len(added) == 0 {
+		return nil
+	}
+	others := slices.DeleteFunc(slices.Collect(r.Triggers(r.workspace)), func(t *state.Trigger) bool {
+		stateless := len(t.Memory) == 0 && !t.Paused && t.Waiting == 0
+		return stateless || t.Successor != "" || slices.Contains(slices.Collect(maps.Values(r.from)), t)
+	})
+	guesses := map[string]string{}
+	for least := sameEverything; least > unlike; least-- {
+		for _, t := range added {
+			i := slices.IndexFunc(others, func(other *state.Trigger) bool { return r.likeness(t, other) >= least })
+			if i < 0 || guesses[t.Name()] != "" {
+				continue
+			}
+			if guesses[t.Name()] = others[i].Name(); r.carryOver {
+				r.from[t.Name()] = others[i]
+			} else {
+				t.Resembles = others[i].Name()
+			}
+			others = slices.Delete(others, i, i+1)
+		}
+	}
+	if len(guesses) == 0 || !r.confirmRenames || r.carryOver {
+		return nil
+	}
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(guesses)) {
+		pairs = append(pairs, guesses[name]+" to "+name)
+	}
+	return &Error{Code: CodeTriggerRenamed, Message: "triggers seem to be renamed: " + strings.Join(pairs, ", "), Details: guesses,
+		Hint: "repeat the request with carryOver to keep their state, or without confirmRenames to start them afresh"}
+}
+
+// How much an added trigger looks like another one.
+const (
+	unlike = iota
+	sameKind
+	sameTarget
+	sameInput
+	sameEverything
+)
+
+func (r *redeclaration) likeness(t, other *state.Trigger) int {
+	a, b := &t.Source, &other.Source
+	removedNow := !other.Removed && r.after(other).Removed
+	input := slices.ContainsFunc(a.What, func(what string) bool { return slices.Contains(b.What, what) })
+	switch {
+	case a.Kind != b.Kind || a.Failed != b.Failed || a.Name != "" && b.Name != "":
+		return unlike
+	case !removedNow && r.Trigger(r.workspace, t.Name()) != nil: // it returns with state of its own
+		return unlike
+	case !removedNow && !other.Removed && (r.node == "" || t.Target != other.Target): // see followNames
+		return unlike
+	case input && t.Target == other.Target:
+		return sameEverything
+	case input:
+		return sameInput
+	case !removedNow:
+		return unlike
+	case t.Target == other.Target:
+		return sameTarget
+	case a.Kind == state.SourceFunction && t.Module == other.Module, a.Kind == state.SourceFiles && shareDirectory(a.What, b.What):
+		return sameKind
+	}
+	return unlike
+}
+
+// shareDirectory reports whether two lists of patterns have a directory in common.
+func shareDirectory(a, b []string) bool {
+	directory := func(pattern string) string {
+		if at := strings.IndexAny(pattern, "*?["); at >= 0 {
+			pattern = pattern[:strings.LastIndexByte(pattern[:at], '/')+1]
+		}
+		return strings.TrimSuffix(pattern, "/")
+	}
+	return slices.ContainsFunc(a, func(x string) bool {
+		return slices.ContainsFunc(b, func(y string) bool { return directory(x) == directory(y) })
+	})
+}
+
+func (r *redeclaration) write() error {
+	var moves []handover
+	for _, t := range r.declared() {
+		from := r.from[t.Name()]
+		if from == nil {
+			if old := r.Trigger(r.workspace, t.Name()); old != nil && (old.Removed || old.Source.Name != t.Source.Name) {
+				t.Successor = ""
+			}
+			continue
+		}
+		h, err := r.prepareHandover(from, t)
+		if err != nil {
+			return err
+		}
+		moves = append(moves, h)
+	}
+	for _, h := range moves { // first, because two triggers may swap their names
+		left := *r.after(h.from)
+		h.release(r.decision, &left)
+		r.rows[left.Name()] = &left
+	}
+	for _, h := range moves {
+		h.complete(r.decision, r.rows[h.to])
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.rows)) {
+		t := r.rows[name]
+		if old := cmp.Or(r.from[name], r.Trigger(r.workspace, name)); old == nil || old.Removed || !samePlan(expectation(&old.Source), expectation(&t.Source)) {
+			r.beginExpecting(t)
+		}
+		r.Put(t)
+	}
+	return nil
+}
+
+// handover moves the state of a trigger to another one.
+type handover struct {
+	from *state.Trigger
+	to   string
+	// arrivals are those of from, and stale those that to had before.
+	arrivals, stale []*state.Arrival
+}
+
+func (d *decision) prepareHandover(from, to *state.Trigger) (handover, error) {
+	h := handover{from: from, to: to.Name()}
+	for t, list := range map[*state.Trigger]*[]*state.Arrival{from: &h.arrivals, to: &h.stale} {
+		for a := range d.Arrivals(t) {
+			if *list = append(*list, a); len(*list) > maxMoved {
+				break
+			}
+		}
+	}
+	if len(h.arrivals)+len(h.stale) > maxMoved {
+		return h, &Error{Code: CodeBadRequest,
+			Message: fmt.Sprintf("the trigger %s cannot become %s yet: more than %d things that it has found are waiting for their runs", from.Name(), h.to, maxMoved),
+			Hint:    "keep the old name until these runs have started; resume the trigger if it is paused"}
+	}
+	return h, nil
+}
+
+// release changes the row that the state leaves. It keeps a copy, so nothing is lost by a mistake.
+func (h handover) release(d *decision, left *state.Trigger) {
+	for _, a := range h.arrivals {
+		d.Delete(a)
+	}
+	for _, a := range h.stale {
+		if a := d.Arrival(a); a != nil { // unless another handover has taken it
+			d.Delete(a)
+		}
+	}
+	outdate(left)
+	left.Waiting, left.Untidy = 0, false
+	switch {
+	case left.Removed:
+		left.Successor = h.to
+	case left.Source.Name == h.from.Source.Name:
+		left.Successor, left.Paused, left.PausedBy = h.to, true, ""
+		left.Reason = fmt.Sprintf("%s has taken over its name %q and its state", h.to, left.Source.Name)
+	}
+}
+
+func (h handover) complete(d *decision, t *state.Trigger) {
+	from := h.from
+	t.Memory, t.Look, t.Waiting, t.Started, t.Past = from.Memory, from.Look, from.Waiting, from.Started, from.Past
+	t.ExpectingSince, t.ArrivedAt, t.Late = from.ExpectingSince, from.ArrivedAt, from.Late
+	t.Paused, t.PausedBy, t.Reason = from.Paused, from.PausedBy, from.Reason
+	t.Successor, t.Resembles, t.Untidy = "", "", false
+	for _, a := range h.arrivals[:from.Waiting] { // the others belong to polls that did not count
+		moved := *a
+		moved.Trigger = t.Name()
+		d.Put(&moved)
+	}
+}
+
+// takeBack moves the state of a name= back to a trigger that has lost it to another module.
+func (d *decision) takeBack(t *state.Trigger) error {
+	holder := d.holder(t.Workspace, t.Source.Name)
+	if t.Source.Name == "" || holder == nil {
+		t.Successor = ""
+		return nil
+	}
+	h, err := d.prepareHandover(holder, t)
+	if err != nil {
+		return err
+	}
+	left := *holder
+	h.release(d, &left)
+	d.Put(&left)
+	outdate(t)
+	h.complete(d, t)
+	return nil
+}

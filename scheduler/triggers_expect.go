@@ -1,0 +1,109 @@
+package scheduler
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// expectation returns the times of expect= as the plan of a schedule.
+func expectation(s *state.Source) state.Plan {
+	return state.Plan{Cron: s.Expect, Zone: s.Zone, Calendar: s.Calendar, FreeDay: s.FreeDay}
+}
+
+// CheckExpect returns an error if the times of expect= cannot be read.
+func CheckExpect(s *state.Source) error {
+	if s.Expect == "" {
+		return nil
+	}
+	_, err := ParseTiming(expectation(s))
+	return err
+}
+
+// beginExpecting makes the next time of expect= the first deadline, unless the latest run meets it.
+func (d *decision) beginExpecting(t *state.Trigger) {
+	if t.ExpectingSince, t.ArrivedAt, t.Late = 0, 0, false; t.Source.Expect == "" {
+		return
+	}
+	if t.ExpectingSince = d.now; len(t.Past) > 0 {
+		t.ArrivedAt = t.Past[len(t.Past)-1].At
+	}
+}
+
+// nextDeadline returns the first deadline that no arrival has met, 0 if there is none.
+func nextDeadline(table *Timetable, t *state.Trigger) int64 {
+	met := t.ArrivedAt
+	if met > 0 && !t.Late {
+		met = max(met, table.Next(met))
+	}
+	return table.Next(max(met, t.ExpectingSince))
+}
+
+// arrived records that something has arrived, which meets the next deadline. If today's deadline was
+// missed and the next one is on another day, it is only late.
+func (d *decision) arrived(t *state.Trigger) {
+	if t.Source.Expect == "" {
+		return
+	}
+	late := false
+	if table, err := NewTimetable(&d.View, expectation(&t.Source)); err == nil { // ExpectedBy reports the error
+		today := func(at int64) bool {
+			return table.Text(at)[:len(time.DateOnly)] == table.Text(d.now)[:len(time.DateOnly)]
+		}
+		due := nextDeadline(table, t)
+		missed := due != 0 && due <= d.now && today(table.Latest(due, d.now))
+		late = (missed || t.Late && today(t.ArrivedAt)) && !today(table.Next(d.now))
+	}
+	t.ArrivedAt, t.Late = d.now, late
+}
+
+// ExpectedBy returns the deadline by which something has to arrive for a trigger, 0 if there is none.
+// If it has passed, it is the latest one that was missed, and problem says so. problem also says if
+// the calendar gives no deadline.
+func ExpectedBy(v *state.View, t *state.Trigger, now int64) (deadline int64, problem string) {
+	if t.Source.Expect == "" {
+		return 0, ""
+	}
+	plan := expectation(&t.Source)
+	table, err := NewTimetable(v, plan)
+	if err != nil {
+		return 0, "expect= cannot be checked: " + asError(err).Message
+	}
+	switch deadline = nextDeadline(table, t); {
+	case deadline == 0:
+		return 0, "expect= cannot be checked: " + neverDue(plan)
+	case !table.Known(deadline):
+		return 0, "expect= cannot be checked: " + table.days.Ends
+	case deadline > now:
+		return deadline, ""
+	}
+	deadline = table.Latest(deadline, now)
+	local := func(at int64) string { return strings.Replace(table.Text(at)[:len("2006-01-02T15:04")], "T", " ", 1) }
+	problem = "nothing has arrived for " + local(deadline) + " " + cmp.Or(plan.Zone, "UTC")
+	if t.ArrivedAt > 0 {
+		problem += "; the latest arrival was at " + local(t.ArrivedAt)
+	}
+	return deadline, problem
+}
+
+// overdueTriggers finds the triggers for which nothing has arrived in time. Each missed deadline is
+// reported once.
+func (w *watcher) overdueTriggers(_ int64, found map[string]AlertEvent) {
+	for t := range w.AllTriggers() {
+		if t.Source.Expect == "" || t.Removed || t.Successor != "" || w.archived(t.Workspace) || !w.covers(t.Workspace, t.Module, t.Target) {
+			continue
+		}
+		deadline, problem := ExpectedBy(&w.View, t, w.now)
+		if problem == "" || t.Paused && w.decision.Workspace(t.Workspace).Base != "" { // it is paused by default there
+			continue
+		}
+		if t.Paused {
+			problem += "; it is paused"
+		}
+		found["overdue "+t.Workspace+" "+t.Name()+" "+strconv.FormatInt(deadline, 10)] = AlertEvent{Kind: AlertTrigger, At: w.now,
+			Workspace: w.nameOf(t.Workspace), Workflow: t.Name(), Text: line("trigger " + t.Name() + ": " + problem)}
+	}
+}

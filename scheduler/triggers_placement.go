@@ -1,0 +1,44 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// Visibility says whether a node sees the directory of a file trigger.
+type Visibility int
+
+const (
+	// VisibilityUnknown means that the leader is about to find out.
+	VisibilityUnknown Visibility = iota
+	DirectoryVisible
+	// DirectoryMissing means that the node does not see files that others see: its share is not mounted.
+	DirectoryMissing
+)
+
+// seeing returns the candidates that may run an execution. If a trigger has given its run a path,
+// these are the nodes that see the trigger's directory (../node/DESIGN.md, "Triggers").
+func (p *placer) seeing(among []*candidate, e *state.Execution) []*candidate {
+	if p.soft.Visibility == nil {
+		return among
+	}
+	run := p.view.Run(e.Run)
+	if run == nil || run.Labels["trigger"] != state.SourceFiles {
+		return among
+	}
+	t := p.view.Trigger(e.Workspace, run.Module+"/"+run.Target)
+	if t == nil || t.Removed || !t.Source.OnAllNodes() || t.Source.Copy || t.Source.Bare {
+		return among
+	}
+	visibility := func(c *candidate) Visibility { return p.soft.Visibility(t, c.session.ID) }
+	// The workflow itself waits for such a node. A later step may need tags that only the others have.
+	class := e.Class()
+	required := state.ParseRequires(class.Requires)
+	if first := e.Step == 1 && e.Attempt == 1; !first && !slices.ContainsFunc(p.candidates[e.Workspace], func(c *candidate) bool {
+		return c.soft.Serves[class.Untagged()] && fits(c.session, required) && len(lacks(c.session, class)) == 0 && visibility(c) != DirectoryMissing
+	}) {
+		return among
+	}
+	return slices.DeleteFunc(slices.Clone(among), func(c *candidate) bool { return visibility(c) != DirectoryVisible })
+}
