@@ -26,6 +26,8 @@ const (
 // each of them sees, before each poll. looks.mu guards it.
 type visibility struct {
 	of map[string]scheduler.Visibility // by session
+	// failed has the sessions that count as not seeing the directories only because of an error.
+	failed map[string]bool
 	// wanted has the sessions for which placement is waiting.
 	wanted map[string]bool
 	survey *survey // the latest
@@ -52,7 +54,7 @@ type survey struct {
 
 func (k *looks) visibilityLocked(key triggerKey) *visibility {
 	if k.visible[key] == nil {
-		k.visible[key] = &visibility{of: map[string]scheduler.Visibility{}, wanted: map[string]bool{}}
+		k.visible[key] = &visibility{of: map[string]scheduler.Visibility{}, failed: map[string]bool{}, wanted: map[string]bool{}}
 	}
 	return k.visible[key]
 }
@@ -97,6 +99,7 @@ func (k *looks) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibil
 		}
 	}
 	maps.DeleteFunc(v.of, func(session string, _ scheduler.Visibility) bool { return view.Session(session) == nil })
+	maps.DeleteFunc(v.failed, func(session string, _ bool) bool { return view.Session(session) == nil })
 	v.survey, v.fresh = s, false
 	alone := len(s.sessions) == 1 && v.of[s.sessions[0].ID] != scheduler.DirectoryMissing
 	if alone || slices.ContainsFunc(s.sessions, func(s *state.Session) bool { return s.Schema < probeSchema }) {
@@ -180,13 +183,18 @@ func (v *visibility) judge(poller string) {
 	hidden := false
 	for _, session := range s.sessions {
 		problem := ""
+		if v.failed[session.ID] {
+			delete(v.failed, session.ID)
+			delete(v.of, session.ID)
+		}
 		switch a := s.answers[session.ID]; {
 		case reference == nil: // all have failed, and the poll is going to say why
 			v.of[session.ID] = scheduler.DirectoryVisible
 		case a == nil:
+			v.failed[session.ID] = v.of[session.ID] == scheduler.VisibilityUnknown
 			v.of[session.ID] = cmp.Or(v.of[session.ID], scheduler.DirectoryMissing)
 		case a.Error != "":
-			problem = "on " + session.NodeName + ", " + a.Error
+			problem, v.failed[session.ID] = "on "+session.NodeName+", "+a.Error, v.of[session.ID] != scheduler.DirectoryMissing
 		case missed(a, reference) != "":
 			problem, hidden = fmt.Sprintf("%s has %s, which %s does not see", session.NodeName, missed(a, reference), best.NodeName), true
 		case missed(reference, a) != "":

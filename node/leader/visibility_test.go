@@ -1,0 +1,66 @@
+package leader
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// surveyOf has the answers of the nodes a, b and c, such as "x y||!": files, none, or an error. "?" is
+// no answer.
+func surveyOf(answers string) *survey {
+	s := &survey{answers: map[string]*wire.Probed{}}
+	for i, answer := range strings.Split(answers, "|") {
+		name := string(rune('a' + i))
+		s.sessions = append(s.sessions, &state.Session{ID: name, Node: name, NodeName: name})
+		switch answer {
+		case "?":
+		case "!":
+			s.answers[name] = &wire.Probed{Error: "the folder does not exist"}
+		default:
+			s.answers[name] = &wire.Probed{Samples: [][]string{strings.Fields(answer)}}
+		}
+	}
+	return s
+}
+
+func TestWhichNodesSeeADirectory(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		surveys              []string
+		seeing, warning, err string
+	}{
+		{[]string{"||", "||"}, "abc", "", ""},
+		{[]string{"x y|y z|y", "y|y|y"}, "abc", "", ""},
+		{[]string{"||x"}, "c", "", ""}, // it may have arrived during the survey
+		{[]string{"|x|x", "|x|x"}, "bc", "a does not see x, which b has", ""},
+		{[]string{"|x|x", "|x|x", "||"}, "bc", "a does not see x, which b has", ""},
+		{[]string{"|x|x", "|x|x", "y|y|y"}, "abc", "", ""},
+		{[]string{"!||", "!||"}, "bc", "on a, the folder does not exist", ""},
+		{[]string{"!||", "!||", "||"}, "abc", "", ""},
+		{[]string{"!|!|!", "!|!|!"}, "abc", "", ""},
+		{[]string{"s t u|x|x", "s t u|x|x"}, "bc", "", "a has s, which b does not see"},
+		{[]string{"?|x|x"}, "bc", "", ""},
+		{[]string{"x|x|x", "?|x|x"}, "abc", "", ""},
+	} {
+		v, seeing := &visibility{of: map[string]scheduler.Visibility{}, failed: map[string]bool{}}, ""
+		for _, answers := range c.surveys {
+			v.survey = surveyOf(answers)
+			v.judge("a")
+		}
+		for _, s := range v.survey.sessions {
+			if v.of[s.ID] == scheduler.DirectoryVisible {
+				seeing += s.ID
+			}
+		}
+		var said wire.Looked
+		v.annotate(&said, 2)
+		has := func(text, part string) bool { return (text == "") == (part == "") && strings.Contains(text, part) }
+		if seeing != c.seeing || !has(said.Warning, c.warning) || !has(said.Error, c.err) {
+			t.Errorf("%q: %q see it, warning %q, error %q", c.surveys, seeing, said.Warning, said.Error)
+		}
+	}
+}

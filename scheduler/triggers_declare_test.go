@@ -1,0 +1,199 @@
+package scheduler
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+func named(name string) state.Source {
+	s := drop
+	s.Name = name
+	return s
+}
+
+// renameRig is a workspace whose nodes all support schema 3.
+type renameRig struct {
+	*rig
+	w       string
+	version int
+}
+
+func newRenameRig(t *testing.T) *renameRig {
+	r := &renameRig{rig: newRig(t)}
+	r.w = r.workspace()
+	r.session("S1", 0)
+	return r
+}
+
+// manifests returns modules with the given triggers, by module/workflow.
+func manifests(triggers map[string]state.Source) (modules []ModuleManifest) {
+	for _, name := range slices.Sorted(maps.Keys(triggers)) {
+		module, target, _ := strings.Cut(name, "/")
+		if len(modules) == 0 || modules[len(modules)-1].Module != module {
+			modules = append(modules, ModuleManifest{Module: module})
+		}
+		m := &modules[len(modules)-1]
+		m.Workflows = append(m.Workflows, WorkflowDefinition{Name: target, Definition: fmt.Append(nil, triggers[name]), Trigger: new(triggers[name])})
+	}
+	return modules
+}
+
+func (r *renameRig) deployment(triggers map[string]state.Source) *Deploy {
+	return &Deploy{Workspace: r.w, Name: "shop", Expects: r.version, BlobKey: fmt.Sprint("b", r.version), Imports: []string{"m"}, Modules: manifests(triggers)}
+}
+
+func (r *renameRig) deploy(q *Deploy) {
+	r.Helper()
+	r.version = r.ok(q).Version
+}
+
+// find commits a poll whose state is its id.
+func (r *renameRig) find(name, id string, things ...string) {
+	r.Helper()
+	q := &NoteFound{Session: "S1", Name: name, Look: id, Version: r.get(name).Version, Last: true, Memory: []state.Memory{{Name: "state", Value: state.Value{Data: []byte(id)}}}}
+	for _, thing := range things {
+		q.Found = append(q.Found, Found{Argument: state.Value{Data: []byte(`"` + thing + `"`)}, What: thing})
+	}
+	r.ok(q)
+}
+
+func (r *renameRig) get(name string) *state.Trigger { return r.store.View().Trigger(r.w, name) }
+
+// wantState compares the triggers that are not removed, as "name=state" with ",paused".
+func (r *renameRig) wantState(want string) {
+	r.Helper()
+	var got []string
+	for t := range r.store.View().Triggers(r.w) {
+		text := t.Name() + "="
+		for _, m := range t.Memory {
+			text += string(m.Value.Data)
+		}
+		if t.Paused {
+			text += ",paused"
+		}
+		if !t.Removed {
+			got = append(got, text)
+		}
+	}
+	if strings.Join(got, " ") != want {
+		r.Errorf("triggers %q, want %q", got, want)
+	}
+}
+
+func TestANameKeepsTheStateOfATrigger(t *testing.T) {
+	t.Parallel()
+	r := newRenameRig(t)
+	r.deploy(r.deployment(map[string]state.Source{"m/a": drop, "m/b": named("other")}))
+	r.find("m/a", "1")
+	r.find("m/b", "9")
+	r.deploy(r.deployment(map[string]state.Source{"m/a": named("drop"), "m/b": named("other")}))
+	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/a"})
+	r.find("m/a", "2", "x", "y")
+
+	q := r.deployment(map[string]state.Source{"n/c": named("drop"), "m/b": named("other")})
+	q.ConfirmRenames = true
+	r.deploy(q)
+	r.wantState("m/b=9 n/c=2,paused")
+	r.refused(CodeOutdated, &NoteFound{Session: "S1", Name: "m/a", Look: "late", Version: r.get("m/a").Version, Last: true})
+	r.ok(&PauseTrigger{Workspace: r.w, Name: "n/c", Resume: true})
+	if got := (&triggerRig{r.rig, r.w}).started("n"); got != "x y" || len(slices.Collect(r.store.View().AllArrivals(r.w))) > 0 {
+		t.Errorf("what was waiting has runs for %q", got)
+	}
+
+	r.find("n/c", "3")
+	r.deploy(r.deployment(map[string]state.Source{"m/a": named("drop"), "m/b": named("other")}))
+	r.wantState("m/a=3 m/b=9")
+	r.deploy(r.deployment(map[string]state.Source{"m/a": named("other"), "m/b": named("drop")}))
+	r.wantState("m/a=9 m/b=3")
+	r.refused(CodeBadRequest, r.deployment(map[string]state.Source{"m/a": named("other"), "m/b": named("drop"), "o/d": named("drop")}))
+	r.refused(CodeBadRequest, r.deployment(map[string]state.Source{"m/e": named("new"), "m/f": named("new")}))
+}
+
+func TestARenameWithALongBacklogIsRefused(t *testing.T) {
+	t.Parallel()
+	r := newRenameRig(t)
+	r.deploy(r.deployment(map[string]state.Source{"m/a": named("drop")}))
+	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/a"})
+	r.find("m/a", "1", make([]string, maxMoved+1)...)
+	r.refused(CodeBadRequest, r.deployment(map[string]state.Source{"m/b": named("drop")}))
+}
+
+// A node that restarts with a renamed module does not remove the old one.
+func TestANameMovesBetweenTheModulesOfNodes(t *testing.T) {
+	t.Parallel()
+	r := newRenameRig(t)
+	register := func(name string) {
+		r.ok(&RegisterManifests{Session: "S1", Modules: manifests(map[string]state.Source{name: named("drop")})})
+	}
+	register("m/a")
+	r.find("m/a", "1")
+	register("n/a")
+	r.find("n/a", "2")
+	register("m/a") // by a node that still has the old module
+	r.wantState("m/a=1,paused n/a=2")
+	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/a", Resume: true})
+	r.wantState("m/a=2 n/a=2,paused")
+}
+
+func TestTriggersThatLookRenamed(t *testing.T) {
+	t.Parallel()
+	files := func(pattern string) state.Source {
+		return state.Source{Kind: state.SourceFiles, What: []string{pattern}, Every: 1000}
+	}
+	function := func(name string) state.Source {
+		return state.Source{Kind: state.SourceFunction, What: []string{name}, Every: 1000}
+	}
+	type triggers = map[string]state.Source
+	for _, c := range []struct {
+		before, after triggers
+		want          map[string]string
+	}{
+		{triggers{"m/a": files("/x/*")}, triggers{"m/b": files("/x/*")}, map[string]string{"m/b": "m/a"}},
+		{triggers{"m/a": files("/x/*.csv")}, triggers{"m/b": files("/x/**")}, map[string]string{"m/b": "m/a"}},
+		{triggers{"m/a": function("f")}, triggers{"m/b": function("g")}, map[string]string{"m/b": "m/a"}},
+		{triggers{"m/a": files("/x/*"), "m/b": files("/x/*")}, triggers{"n/b": files("/x/*"), "n/a": files("/x/*")}, map[string]string{"n/a": "m/a", "n/b": "m/b"}},
+		{triggers{"m/a": files("/x/*")}, triggers{"m/b": files("/y/*")}, nil},
+		{triggers{"m/a": files("/x/*")}, triggers{"m/a": files("/x/*"), "m/b": files("/x/*")}, nil},
+		{triggers{"m/a": named("one")}, triggers{"m/b": named("two")}, nil},
+	} {
+		r := newRenameRig(t)
+		r.deploy(r.deployment(c.before))
+		for name := range c.before {
+			r.find(name, "1")
+		}
+		q := r.deployment(c.after)
+		q.ConfirmRenames = true
+		var got map[string]string
+		if err := r.step(q)[0].Err; err != nil {
+			got = err.Details
+		}
+		if !maps.Equal(got, c.want) {
+			t.Errorf("%v to %v: renames %v, want %v", c.before, c.after, got, c.want)
+		}
+	}
+}
+
+func TestCarryingOverAndRollingBack(t *testing.T) {
+	t.Parallel()
+	r := newRenameRig(t)
+	r.deploy(r.deployment(map[string]state.Source{"m/a": drop}))
+	r.find("m/a", "1")
+	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/a"})
+	q := r.deployment(map[string]state.Source{"m/b": drop})
+	q.CarryOver = true
+	r.deploy(q)
+	r.wantState("m/b=1,paused")
+	r.find("m/b", "2")
+	r.deploy(r.deployment(map[string]state.Source{"m/a": drop}))
+	r.wantState("m/a=2,paused")
+
+	r.deploy(r.deployment(map[string]state.Source{"m/c": drop}))
+	if r.wantState("m/c="); r.get("m/c").Resembles != "m/a" {
+		t.Errorf("it resembles %q", r.get("m/c").Resembles)
+	}
+}

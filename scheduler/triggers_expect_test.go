@@ -1,0 +1,62 @@
+package scheduler
+
+import (
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+func TestExpect(t *testing.T) {
+	t.Parallel()
+	r := newRenameRig(t)
+	at := func(local string) {
+		when, err := time.Parse(time.RFC3339, "2026-01-"+local+":00+01:00")
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.now = when.UnixMilli()
+	}
+	check := func(local string, want ...string) {
+		t.Helper()
+		at(local)
+		for i := range want {
+			want[i] = "1 trigger m/flow trigger m/flow: " + want[i]
+		}
+		r.wantTold(r.told(0), want...)
+	}
+	arrive := func(local string) {
+		at(local)
+		r.find("m/flow", local, "file")
+	}
+	at("02T06:00") // a Friday; Tuesday the 6th is a holiday
+	r.ok(&PutAlert{RequestID: ulidAt(r.now), Name: "a", To: []byte("x"), On: []string{AlertMissed}})
+	source := drop
+	source.Expect, source.Zone, source.Calendar = "0 8 * * *", "Europe/Berlin", "bank"
+	r.deploy(r.deployment(map[string]state.Source{"m/flow": source}))
+	check("02T06:01", "expect= cannot be checked: "+noCalendar("bank").Message)
+	r.ok(&SetCalendar{Name: "bank", Country: new("de-by")})
+	r.refused(CodeBadRequest, &DeleteCalendar{Name: "bank"})
+
+	arrive("02T07:00")
+	check("02T08:01")
+	check("04T12:00")
+	r.find("m/flow", "a poll without files")
+	check("05T07:59")
+	check("05T08:00", "nothing has arrived for 2026-01-05 08:00 Europe/Berlin; the latest arrival was at 2026-01-02 07:00")
+	check("05T08:30")
+
+	// Monday's files are late, so they do not count for Wednesday.
+	arrive("05T09:00")
+	arrive("05T09:30")
+	check("06T12:00")
+	check("07T08:00", "nothing has arrived for 2026-01-07 08:00 Europe/Berlin; the latest arrival was at 2026-01-05 09:30")
+	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow"})
+	check("08T08:00", "nothing has arrived for 2026-01-08 08:00 Europe/Berlin; the latest arrival was at 2026-01-05 09:30; it is paused")
+	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow", Resume: true})
+
+	// What comes on the evening before is in time.
+	arrive("09T07:00")
+	arrive("09T20:00")
+	check("12T08:01")
+}

@@ -1,0 +1,56 @@
+package scheduler
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+func TestRunsOfATriggerStartInTheOrderFound(t *testing.T) {
+	t.Parallel()
+	r := newTriggerRig(t, drop)
+	var things []string
+	for i := range 2 * arrivalChunk {
+		things = append(things, fmt.Sprint(i))
+	}
+	r.ok(r.look("L1", 0, true, things...))
+	r.drain()
+	r.ready("S1", r.w)
+	r.soft.Sessions["S1"] = SoftSession{Serves: r.soft.Sessions["S1"].Serves, Running: 7} // one free slot
+	for _, want := range things {
+		r.step()
+		if e := r.execution(r.last.Events[0].Execution.String()); r.store.View().Run(e.Run).Labels["file"] != want {
+			t.Fatalf("the run of %v starts in place of %s", r.store.View().Run(e.Run).Labels, want)
+		}
+	}
+}
+
+func TestRunsAvoidNodesThatDoNotSeeTheirFiles(t *testing.T) {
+	t.Parallel()
+	r := newTriggerRig(t, drop)
+	r.ready("S1", r.w)
+	r.ready("S2", r.w)
+	sees := map[string]Visibility{"S1": DirectoryMissing}
+	r.soft.Visibility = func(_ *state.Trigger, session string) Visibility { return sees[session] }
+	wantOn := func(execution, session string) {
+		t.Helper()
+		if got := r.execution(execution).Session; got != session {
+			t.Errorf("%s is on %q, want %q", execution, got, session)
+		}
+	}
+	r.ok(r.look("L1", 0, true, "a", "b", "c", "d"))
+	root := r.trigger().Past[0].Run + ":1:1"
+	wantOn(root, "")
+	sees["S2"] = DirectoryVisible
+	r.drain()
+	for i, p := range r.trigger().Past {
+		wantOn(p.Run+":1:1", "S2")
+		wantOn(r.ok(call("S2", root, int64(i+1))).ExecutionID, "S2")
+	}
+
+	// A task that only the other node can run does not wait forever.
+	only := call("S2", root, 9)
+	only.Requires = state.Tags{"node": {"S1"}}
+	wantOn(r.ok(only).ExecutionID, "S1")
+}
