@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,8 +20,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// TestSimTriggers lets rows and files arrive while nodes die, leaders change, clocks jump, the folder goes away and the code changes. Each gets exactly one
-// run, and each successful run of a file exactly one follower. Seeds as in TestSimNemesis.
+// TestSimTriggers lets rows and files arrive while nodes die, leaders change, clocks jump, the folder goes away, the code changes and a workflow is renamed. Each
+// gets exactly one run, as does each new content of a file with the same size and time,
+// and each successful run of a file exactly one follower. Seeds as in TestSimNemesis.
 func TestSimTriggers(t *testing.T) {
 	t.Parallel()
 	first, last := uint64(1), uint64(3)
@@ -44,21 +46,25 @@ type arrivals struct {
 	*nemesis
 	folder string
 	files  int
-	rows   atomic.Int64
+	// name is what the workflow for files is called now. versions counts the contents of one file.
+	name     string
+	versions int
+	rows     atomic.Int64
 }
 
 func triggersRun(t *testing.T, seed uint64, dir string) {
 	c := newSimCluster(t, 4)
 	c.encoded, c.short = seed%2 == 0, 3_000
-	w := &arrivals{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, hurt: map[string]bool{}}, folder: filepath.Join(dir, "drop")}
+	w := &arrivals{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, hurt: map[string]bool{}}, folder: filepath.Join(dir, "drop"), name: "file"}
 	w.must(os.Mkdir(w.folder, 0o700))
 	done := func(*simBody, string) (string, error) { return "done", nil }
-	c.programs = map[string]program{"row": w.row, "file": done, "after": done}
+	c.programs = map[string]program{"row": w.row, "file": done, "renamed": done, "after": done}
 	c.sources = map[string]*state.Source{
 		"row":   {Kind: state.SourceFunction, What: []string{"rows"}, Every: 1000},
-		"file":  {Kind: state.SourceFiles, What: []string{w.folder + "/*"}, Every: 1000, Rest: 500},
-		"after": {Kind: state.SourceFinished, What: []string{"m/file"}},
+		"file":  {Kind: state.SourceFiles, What: []string{w.folder + "/*"}, Every: 1000, Rest: 500, Name: "files"},
+		"after": {Kind: state.SourceFinished, What: []string{"m/file", "m/renamed"}},
 	}
+	c.sources["renamed"] = c.sources["file"]
 	defer c.stop()
 	c.grow(3)
 	w.deploy(true)
@@ -79,7 +85,7 @@ func triggersRun(t *testing.T, seed uint64, dir string) {
 	}()
 	w.eventually("all have their runs", 3*time.Minute, func() bool {
 		l := w.leader()
-		return l != nil && w.started(l, "row") >= w.rows.Load() && w.started(l, "file") >= int64(w.files)
+		return l != nil && w.started(l, "row") >= w.rows.Load() && w.started(l, w.name) >= int64(w.files+w.versions)
 	})
 	w.quiesce()
 	time.Sleep(5 * time.Second) // for looks that would find something again
@@ -102,9 +108,9 @@ func (w *arrivals) started(at *simNode, target string) int64 {
 // deploy registers the workflows, with the triggers that look or without.
 func (w *arrivals) deploy(looking bool) {
 	m := scheduler.ModuleManifest{Module: "m"}
-	for _, name := range []string{"after", "file", "row"} {
-		flow := scheduler.WorkflowDefinition{Name: name, Definition: fmt.Append(nil, looking)}
-		if looking || name == "after" {
+	for _, name := range []string{"after", "file", "renamed", "row"} {
+		flow := scheduler.WorkflowDefinition{Name: name, Definition: fmt.Append(nil, looking, w.name)}
+		if looking && (name == "row" || name == w.name) || name == "after" {
 			flow.Trigger = w.sources[name]
 		}
 		m.Workflows = append(m.Workflows, flow)
@@ -118,10 +124,34 @@ func (w *arrivals) arrive() {
 		w.must(os.WriteFile(filepath.Join(w.folder, strconv.Itoa(w.files)), nil, 0o600))
 		w.files++
 	}
+	w.replace()
 	w.rows.Add(int64(w.rng.IntN(4)))
 	if w.rng.IntN(8) == 0 {
 		w.rows.Add(40)
 	}
+}
+
+// replace gives a file other content of the same size and time, once its current content has a run.
+func (w *arrivals) replace() {
+	l, runs := w.leader(), 0
+	if l == nil {
+		return
+	}
+	for run := range l.store.View().RunsByWorkspace(l.store.View().WorkspaceByName("p", "w").ID, 0, "") {
+		if run.Labels["file"] == "balance" {
+			runs++
+		}
+	}
+	if runs != w.versions {
+		return
+	}
+	name := filepath.Join(w.folder, "balance")
+	before, _ := os.Stat(name)
+	for now := before; now == nil || before != nil && now.Sys().(*syscall.Stat_t).Ctim == before.Sys().(*syscall.Stat_t).Ctim; now, _ = os.Stat(name) { // ctime has a coarse clock
+		w.must(os.WriteFile(name+".tmp", fmt.Appendf(nil, "%3d", w.versions), 0o600))
+		w.must(errors.Join(os.Chtimes(name+".tmp", time.Unix(1, 0), time.Unix(1, 0)), os.Rename(name+".tmp", name)))
+	}
+	w.versions++
 }
 
 // disturb does one of the things that concern triggers alone.
@@ -148,6 +178,9 @@ func (w *arrivals) disturb() {
 		w.ask(&scheduler.PauseTrigger{Workspace: workspace, Name: "m/row"})
 		w.rest(500)
 		w.ask(&scheduler.PauseTrigger{Workspace: workspace, Name: "m/row", Resume: true})
+	case 5:
+		w.name = map[string]string{"file": "renamed", "renamed": "file"}[w.name]
+		w.deploy(true)
 	}
 }
 
@@ -185,11 +218,13 @@ func (w *arrivals) count() {
 			runs["after "+run.Labels["after"]]++
 			continue
 		}
-		runs[run.Target+" "+filepath.Base(strings.TrimSpace(argument))]++
-		if run.Target == "file" && scheduler.Outcome(v, state.ExecutionID{Run: run.ID, Step: 1, Attempt: 1}).Type == state.ResultValue {
+		target := strings.Replace(run.Target, "renamed", "file", 1)
+		runs[target+" "+filepath.Base(strings.TrimSpace(argument))]++
+		if target == "file" && scheduler.Outcome(v, state.ExecutionID{Run: run.ID, Step: 1, Attempt: 1}).Type == state.ResultValue {
 			runs["after "+run.ID]--
 		}
 	}
+	runs["file balance"] -= w.versions
 	for i := range w.files {
 		runs[fmt.Sprint("file ", i)]--
 	}

@@ -151,7 +151,7 @@ func TestTriggersOfTheDocumentation(t *testing.T) {
 
 	coflux("triggers", "forget", "confirm")
 	results(append(want, `confirm "thanks, Ada"`, `confirm "thanks, Bo"`)...)
-	if out := coflux("triggers", "inspect", "load"); !strings.Contains(out, "april.csv") || strings.Contains(out, "failed") {
+	if out := coflux("triggers", "inspect", "load"); !strings.Contains(out, "april.csv") || !strings.Contains(out, "latin.csv  UnicodeDecodeError") {
 		t.Errorf("inspect says:\n%s", out)
 	}
 }

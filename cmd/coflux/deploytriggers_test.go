@@ -1,0 +1,42 @@
+package main
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+func TestAskingAboutRenamedTriggers(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		answers        []string // nil = no terminal
+		yes            bool
+		carries, stops bool
+	}{
+		{answers: nil},
+		{answers: []string{"\n"}, carries: true},
+		{answers: []string{"maybe\n", "No\n"}},
+		{answers: []string{}, stops: true},
+		{answers: []string{"y\n"}, yes: true},
+	} {
+		var stderr bytes.Buffer
+		a, left := &app{stderr: &stderr}, c.answers
+		if c.answers != nil {
+			a.readLine = func() (line string, err error) {
+				if len(left) == 0 {
+					return "", io.EOF
+				}
+				line, left = left[0], left[1:]
+				return line, nil
+			}
+		}
+		before := map[string]client.Trigger{"m/old": {Source: client.Source{Kind: "files", SkipExisting: true}}}
+		carries, err := (&renameOptions{yes: c.yes}).ask(a, map[string]string{"m/new": "m/old"}, before)
+		if carries != c.carries || (err != nil) != c.stops || !strings.Contains(stderr.String(), "never get one") {
+			t.Errorf("%+v: %t, %v after:\n%s", c, carries, err, &stderr)
+		}
+	}
+}

@@ -1,0 +1,256 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// watching begins a module whose workflows append lines to the file seen. DROP is an empty directory.
+func (m *mesh) watching() (code, drop string) {
+	drop = filepath.Join(m.dir, "drop")
+	m.drop(".", "")
+	return fmt.Sprintf(`import os
+from dataclasses import dataclass
+from pathlib import Path
+from coflux import File, new_files, task, workflow
+
+DROP = %q
+
+def note(*words):
+    with open(%q, "a") as file:
+        file.write(" ".join(map(str, words)) + "\n")
+`, drop, filepath.Join(m.dir, "seen")), drop
+}
+
+// drop delivers a file, always with the same time. A name that ends with a dot is a directory.
+func (m *mesh) drop(name, text string) {
+	m.t.Helper()
+	path, temporary, fixed := filepath.Join(m.dir, "drop", name), filepath.Join(m.dir, "temporary"), time.Unix(1e9, 0)
+	if strings.HasSuffix(name, ".") {
+		m.must(os.MkdirAll(path, 0o700))
+		return
+	}
+	m.must(os.WriteFile(temporary, []byte(text), 0o600))
+	m.must(os.Chtimes(temporary, fixed, fixed))
+	m.must(os.Rename(temporary, path))
+}
+
+func (m *mesh) must(err error) {
+	m.t.Helper()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// seen waits until the lines that begin with a word are the wanted ones, in this order.
+func (m *mesh) seen(word string, want ...string) {
+	m.t.Helper()
+	await(m.t, patience, func() string {
+		text, _ := os.ReadFile(filepath.Join(m.dir, "seen"))
+		var got []string
+		for line := range strings.Lines(string(text)) {
+			if rest, ok := strings.CutPrefix(strings.TrimSpace(line), word+" "); ok {
+				got = append(got, rest)
+			}
+		}
+		if strings.Join(got, "|") != strings.Join(want, "|") {
+			return fmt.Sprintf("%s: %q, want %q", word, got, want)
+		}
+		return ""
+	})
+}
+
+// inspected waits until 'coflux triggers inspect' has all the texts.
+func (n *node) inspected(trigger string, texts ...string) {
+	n.m.t.Helper()
+	await(n.m.t, patience, func() string {
+		out := n.cli("triggers", "inspect", trigger)
+		for _, text := range texts {
+			if !strings.Contains(out.stdout, text) {
+				return fmt.Sprintf("%q is missing from:\n%s%s", text, out.stdout, out.stderr)
+			}
+		}
+		return ""
+	})
+}
+
+func TestFileTriggers(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	m := newMesh(t)
+	code, drop := m.watching()
+	m.write("office.py", code+`
+@workflow(on=new_files(DROP + "/inbox/*.csv", rest=0, every=1))
+def inbox(path: Path):
+    text = path.read_text()
+    path.unlink()
+    note("inbox", int(text))
+
+@workflow(on=new_files(DROP + "/ledger/*.csv", rest=0, every=1), concurrency={"ledger": 1})
+def ledger(path: Path):
+    note("ledger", path.read_text())
+
+@dataclass
+class Order:
+    scan: File
+
+@task(cache=True)
+def read(files: list[File]):
+    note("read", files[0].origin.relative_to(DROP))
+
+@task(memo=True)
+def confirm(order: Order):
+    return order.scan.origin
+
+@workflow(on=new_files(DROP + "/nas/**", rest=0, every=1, exclude="*.bak"))
+def nas(file: File):
+    read([file])
+    assert confirm(Order(file)) == file.origin
+    (file.origin.parent / "done").mkdir(exist_ok=True)
+    file.origin.rename(file.origin.parent / "done" / file.name)
+    note("nas", file.origin.relative_to(DROP))
+`)
+	for _, dir := range []string{"inbox", "ledger", "nas/#recycle", "nas/b"} {
+		m.drop(dir+"/.", "")
+	}
+	var numbers []string
+	for i := range 20 {
+		numbers = append(numbers, strconv.Itoa(i))
+		m.drop(fmt.Sprintf("ledger/%02d.csv", i), numbers[i])
+	}
+	for _, name := range []string{"a.csv", "a.bak", "Thumbs.db", "#recycle/old.csv"} {
+		m.drop("nas/"+name, "1")
+	}
+	n := m.add("--repo", "office")
+	m.ready()
+	m.seen("ledger", numbers...)
+
+	m.drop("inbox/balance.csv", "1")
+	m.seen("inbox", "1")
+	m.drop("inbox/balance.csv", "2")
+	m.seen("inbox", "1", "2")
+	m.drop("inbox/balance.csv", "x")
+	n.inspected("inbox", "completed", "Failed runs", "balance.csv  ValueError")
+
+	m.seen("nas", "nas/a.csv")
+	n.inspected("nas", "moved to a subfolder after their run: "+drop+"/nas/done/a.csv")
+	m.drop("nas/b/a.csv", "1")
+	m.seen("nas", "nas/a.csv", "nas/b/a.csv")
+	m.seen("read", "nas/a.csv") // the origin is no part of the cache key
+}
+
+func TestRenamingATrigger(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	m := newMesh(t)
+	code, drop := m.watching()
+	n := m.add()
+	m.ready()
+	project := t.TempDir()
+	says := func(out output, texts ...string) {
+		t.Helper()
+		for _, text := range texts {
+			if out.status != 0 || !strings.Contains(out.stderr, text) {
+				t.Fatalf("status %d, and %q is missing from:\n%s", out.status, text, out.stderr)
+			}
+		}
+	}
+	deploy := func(function, arguments string, flags ...string) output {
+		t.Helper()
+		m.must(os.WriteFile(filepath.Join(project, "books.py"), fmt.Appendf(nil, `%s
+@workflow(on=new_files(%s, rest=0, every=1))
+def %s(path: Path):
+    note("booked", %[3]q, path.name)
+`, code, arguments, function), 0o600))
+		return n.cli(append([]string{"deploy", project, "--name", "books"}, flags...)...)
+	}
+	const csv = `DROP + "/*.csv"`
+	m.drop("1.csv", "")
+	says(deploy("a", csv), "trigger added: books/a watches "+drop+"/*.csv")
+	m.findWorkspace()
+	m.seen("booked", "a 1.csv")
+
+	says(deploy("b", csv, "--carry-over"), "trigger renamed: books/a to books/b")
+	m.drop("2.csv", "")
+	m.seen("booked", "a 1.csv", "b 2.csv")
+	says(n.cli("rollback", "books"), "trigger renamed: books/b to books/a")
+	m.drop("3.CSV", "")
+	says(deploy("a", csv+`, DROP + "/*.CSV", name="books", expect="0 8 * * *"`), "trigger changed: books/a", "also old ones", "no alert on 'missed'")
+	m.seen("booked", "a 1.csv", "b 2.csv", "a 3.CSV")
+
+	n.cli("triggers", "pause", "a")
+	says(deploy("c", csv+`, name="books"`), "trigger renamed: books/a to books/c, with its state (paused)")
+	says(deploy("d", `DROP + "/1.csv", DROP + "/0*"`), "warning: the trigger books/d looks like books/c", "no longer paused", "trigger removed: books/c")
+	m.seen("booked", "a 1.csv", "b 2.csv", "a 3.CSV", "d 1.csv")
+}
+
+// Each node in turn has an empty mount point in place of the share, so that one of them is the node
+// that would poll.
+func TestAnUnmountedShare(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	if exec.Command("unshare", "--mount", "true").Run() != nil {
+		t.Skip("needs mount namespaces")
+	}
+	m := newMesh(t)
+	code, drop := m.watching()
+	m.write("shares.py", code+`
+@task
+def size(path: Path):
+    return path.stat().st_size
+
+@workflow(on=new_files(DROP, rest=0, every=1, existing=False))
+def load(path: Path):
+    return [size(path) for _ in range(3)]
+`)
+	m.drop("existing", "")
+	wrapper := filepath.Join(m.dir, "private-mounts")
+	m.must(os.WriteFile(wrapper, fmt.Appendf(nil, "#!/bin/sh\nexec unshare --mount %q \"$@\"\n", m.program), 0o700))
+	m.program = wrapper
+	for range 3 {
+		m.add("--repo", "shares", "--pause-schedules")
+	}
+	m.ready()
+	files := 0
+	for i, blind := range m.nodes {
+		inside := func(args ...string) {
+			t.Helper()
+			if out, err := exec.Command("nsenter", append([]string{"--mount", "--target", strconv.Itoa(blind.cmd.Process.Pid)}, args...)...).CombinedOutput(); err != nil {
+				t.Fatalf("%v: %s", err, out)
+			}
+		}
+		inside("mount", "-t", "tmpfs", "none", drop)
+		if i == 0 {
+			blind.cli("triggers", "resume", "load")
+		}
+		blind.inspected("load", "the nodes see different folders: "+blind.name+" does not see")
+		for range 4 {
+			files++
+			m.drop(strconv.Itoa(files), "")
+		}
+		await(t, patience, func() string {
+			list, err := blind.client.Runs(t.Context(), m.workspace, client.RunQuery{Limit: 100})
+			completed := 0
+			for _, run := range list.Value.Runs {
+				if run.Status == "failed" {
+					t.Fatalf("the run for %s has failed: %s", run.Arguments, run.Error)
+				} else if run.Status == "completed" {
+					completed++
+				}
+			}
+			if completed != files || len(list.Value.Runs) != files {
+				return fmt.Sprintf("%d of %d runs have completed, want %d: %v", completed, len(list.Value.Runs), files, err)
+			}
+			return ""
+		})
+		inside("umount", drop)
+	}
+}
