@@ -92,7 +92,7 @@ func TestNewMailOnThreeNodes(t *testing.T) {
 		t.Fatalf("the example would leave this machine; update the replacement above:\n%s", code)
 	}
 	m.write("office.py", code+holdPolls+`
-hold(inbox)
+hold(book.on)
 
 @workflow(on=new_mail(`+local+`, password_secret="MAIL_PASSWORD", folder="Stapel", batch=True), requires={"node": "n2"})
 def count(mails: list[Mail]):

@@ -61,13 +61,14 @@ func TestNewRowsOnANode(t *testing.T) {
 		create table events (id int primary key); insert into events select generate_series(2, 2501)`)
 
 	m := newMesh(t)
-	m.write("shop.py", strings.Replace(sourcesExample(t, "new_rows"), `"orders",`, `"orders", every=1,`, 1)+holdPolls+`
-hold(orders)
+	code := strings.Replace(sourcesExample(t, "new_rows"), `"orders",`, `"orders", every=1, name="orders", expect="0 8 * * *",`, 1) + holdPolls + `
+hold(confirm.on)
 
 @workflow(on=new_rows(connect, "events", every=1, batch=True, max_per_poll=1500, lookback=0, secrets="SHOP_DB"))
 def count(events: list[dict]):
     return len(events)
-`)
+`
+	m.write("shop.py", code)
 	n := m.add("--repo", "shop", "--python", driversPython(t))
 	m.ready()
 	if err := n.client.SetSecret(t.Context(), m.workspace, "SHOP_DB", url); err != nil {
@@ -109,4 +110,12 @@ def count(events: list[dict]):
 	runs.expect(`confirm "thanks, Late"`, `confirm "thanks, Cy"`, "count 1", "count failed: .*1 row of events with id <= 1501 appeared.*")
 	runs.expectNoMore("shop/confirm")
 	n.said(`new_rows\(orders\)`, "triggers")
+
+	// With name=, a renamed workflow continues where the old one was.
+	m.killBetweenPolls(func() {
+		m.write("shop.py", strings.ReplaceAll(code, "confirm", "thank"))
+		sql(insert("Di"))
+	})
+	runs.expect(`thank "thanks, Di"`)
+	runs.expectNoMore("shop/thank")
 }

@@ -80,6 +80,8 @@ def new_mail(
     existing: bool = True,
     requires: Tags | None = None,
     secrets: Names = (),
+    name: str | None = None,
+    expect: str | None = None,
 ) -> Trigger:
     """Starts a workflow for each new mail in an IMAP folder.
 
@@ -103,6 +105,8 @@ def new_mail(
     existing: whether the mails that are there at the first poll get runs, too.
     requires: tags of the nodes that can reach the server; by default, those of the workflow.
     secrets: names of secrets that `oauth_token` finds in os.environ.
+    name: as for `new_files`.
+    expect: as for `new_files`.
     """
     if not isinstance(host, str) or not host or "/" in host or host.count(":") == 1:
         raise ValueError(f'host is a name such as "imap.example.com", not {host!r}. The port goes into port=')
@@ -133,4 +137,4 @@ def new_mail(
 
     poll.__name__ = f"new_mail({user}, {folder})"
     needed = list(dict.fromkeys(secret_names(secrets) + secret_names(password_secret or ())))
-    return trigger(poll, every=every, timeout=timeout, batch=batch, requires=requires, secrets=needed)
+    return trigger(poll, every=every, timeout=timeout, batch=batch, requires=requires, secrets=needed, name=name, expect=expect)

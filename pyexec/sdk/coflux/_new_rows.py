@@ -73,6 +73,8 @@ def new_rows(
     existing: bool = True,
     requires: Tags | None = None,
     secrets: Names = (),
+    name: str | None = None,
+    expect: str | None = None,
 ) -> Trigger:
     """Starts a workflow for each new row of a table: `@workflow(on=new_rows(connect, "orders"))`.
 
@@ -92,6 +94,8 @@ def new_rows(
     existing: whether the rows that are there at the first poll get runs, too.
     requires: tags of the nodes that can reach the database; by default, those of the workflow.
     secrets: names of secrets that `connect` finds in os.environ.
+    name: as for `new_files`.
+    expect: as for `new_files`.
     """
     if not callable(connect) or hasattr(connect, "cursor"):
         raise TypeError("new_rows() takes a function that connects, such as lambda: sqlite3.connect(path)")
@@ -110,7 +114,7 @@ def new_rows(
             return _poll(spec, _Table(cursor, spec), state)
 
     poll.__name__ = f"new_rows({spec.table})"
-    return trigger(poll, every=every, timeout=timeout, batch=batch, requires=requires, secrets=secrets)
+    return trigger(poll, every=every, timeout=timeout, batch=batch, requires=requires, secrets=secrets, name=name, expect=expect)
 
 
 class _Spec(NamedTuple):

@@ -290,10 +290,12 @@ class Polling(unittest.TestCase):
 
 
 class Declaring(unittest.TestCase):
-    def test_the_password_is_among_the_secrets(self) -> None:
+    def test_options_reach_the_node(self) -> None:
         def book(mail: Mail) -> None: ...
 
-        declared = workflow(on=new_mail("localhost", "invoices", password_secret="MAIL_PASSWORD"))(book).definition["trigger"]
+        source = new_mail("localhost", "invoices", password_secret="MAIL_PASSWORD", name="inbox", expect="0 8 * * *")
+        declared = workflow(on=source)(book).definition["trigger"]
+        self.assertEqual((declared["name"], declared["expect"]), ("inbox", "0 8 * * *"))
         self.assertEqual((declared["what"], declared["secrets"]), (["new_mail(invoices, INBOX)"], ["MAIL_PASSWORD"]))
 
     def test_folder_names(self) -> None:

@@ -268,6 +268,8 @@ class Drivers(Case):
     def test_declaration(self) -> None:
         def confirm(rows: Any) -> None: ...
 
-        declared = workflow(on=new_rows(self.connect, "select * from shop.orders o", batch=5, secrets="DB_URL"))(confirm)
+        source = new_rows(self.connect, "select * from shop.orders o", batch=5, secrets="DB_URL", name="orders", expect="0 8 * * *")
+        declared = workflow(on=source)(confirm)
         expected = {"kind": "function", "what": ["new_rows(shop.orders)"], "every": 60_000, "timeout": 300_000, "batch": 5, "secrets": ["DB_URL"]}
+        expected.update(name="orders", expect="0 8 * * *")
         self.assertLessEqual(expected.items(), declared.definition["trigger"].items())
