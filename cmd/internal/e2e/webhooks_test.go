@@ -63,7 +63,7 @@ func TestWebhooks(t *testing.T) {
 		m.write(block[1]+".py", block[2])
 	}
 	for range 3 {
-		m.add("--repo", "kiosk", "--repo", "ci", "--repo", "billing")
+		m.add("--repo", "kiosk", "--repo", "ci", "--repo", "stripe_events")
 	}
 	m.ready()
 	first := m.leader()
