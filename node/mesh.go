@@ -26,6 +26,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
 // mesh is how a node finds the others, decides with them, and asks them.
@@ -287,6 +288,7 @@ func (n *Node) load() (l wire.Load) {
 	l.Append, _ = n.host.AppendTime()
 	l.Stopping = n.stopping.Load()
 	l.Machine = n.machine.Use()
+	l.TimeZones = timezones.Version()
 	l.Wall, l.Faults = time.Now().UnixMilli(), n.faults.List()
 	return l
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/members"
 	"github.com/coflux-mesh/coflux/node/monitor"
 	"github.com/coflux-mesh/coflux/node/trace"
+	"github.com/coflux-mesh/coflux/scheduler/timezones"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -51,6 +52,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 	if cfg, err = cfg.complete(); err != nil {
 		return nil, err
 	}
+	timezones.Refresh()
 	n := &Node{cfg: cfg, log: logger, store: state.New(), trace: trace.New(cfg.Name), fatal: make(chan error, 1), ended: make(chan struct{})}
 	n.executions = monitor.NewExecutions(n.store)
 	n.life, n.stop = context.WithCancel(context.Background())

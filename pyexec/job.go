@@ -21,6 +21,7 @@ type Job struct {
 	Environment map[string]string
 	ScheduledAt int64  // for when the run was planned, milliseconds since 1970; 0 = for no time
 	Zone        string // the time zone of the schedule, "" = UTC
+	ZoneOffset  int    // seconds by which that is ahead of UTC at ScheduledAt
 	// Checkpoints are what earlier attempts have left, by name.
 	Checkpoints map[string]Value
 	// History is nil unless the run is durable.
@@ -109,7 +110,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		p.Linger, p.Timeout, p.ScheduledAt, p.Zone = e.pool.cfg.Linger.Milliseconds(), job.Timeout.Milliseconds(), job.ScheduledAt, job.Zone
 		p.Secrets, p.Environment, p.Items, p.Memo = job.Secrets, job.Environment, job.Items, job.Memo
 		p.Processors, p.Look, p.History = x.processors, job.Look, job.History
-		p.Reuse, p.Offset = x.kind.calls > 0, offsetOf(job.Zone, job.ScheduledAt)
+		p.Reuse, p.Offset = x.kind.calls > 0, job.ZoneOffset
 	}
 	line, err := json.Marshal(struct {
 		Method string `json:"method"`
@@ -119,14 +120,4 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		return nil, fmt.Errorf("an argument is not JSON: %w", err)
 	}
 	return append(line, '\n'), nil
-}
-
-// offsetOf gives the seconds by which a time zone is ahead of UTC at a time in milliseconds since 1970.
-func offsetOf(zone string, at int64) int {
-	place, err := time.LoadLocation(zone)
-	if err != nil {
-		return 0
-	}
-	_, seconds := time.UnixMilli(at).In(place).Zone()
-	return seconds
 }

@@ -124,11 +124,3 @@ func TestSplitMessage(t *testing.T) {
 		}
 	}
 }
-
-func TestOffsetOf(t *testing.T) {
-	for zone, want := range map[string]int{"": 0, "UTC": 0, "Europe/Berlin": 7200, "America/New_York": -4 * 3600, "No/Where": 0} {
-		if got := offsetOf(zone, 1_783_000_000_000); got != want { // in July
-			t.Errorf("%s: %d, not %d", zone, got, want)
-		}
-	}
-}

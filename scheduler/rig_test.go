@@ -13,10 +13,11 @@ import (
 // rig is one replica with a leader that commits whatever it decides.
 type rig struct {
 	*testing.T
-	store *state.Store
-	ids   *mrand.Rand
-	now   int64
-	soft  Soft
+	replan bool
+	store  *state.Store
+	ids    *mrand.Rand
+	now    int64
+	soft   Soft
 	// last is what the latest step gave, entry its size in bytes.
 	last  Output
 	entry int
@@ -33,7 +34,7 @@ func newRig(t *testing.T) *rig {
 func (r *rig) step(requests ...Request) []Reply {
 	r.Helper()
 	scratch := r.store.Scratch()
-	r.last = Step(scratch, Input{Now: r.now, Random: r.ids, Soft: r.soft, Requests: requests})
+	r.last = Step(scratch, Input{Now: r.now, Random: r.ids, Soft: r.soft, Requests: requests, Replan: r.replan})
 	data, err := scratch.Entry(r.now).Encode()
 	if err != nil {
 		r.Fatal(err)

@@ -34,6 +34,8 @@ type Input struct {
 	Requests []Request
 	// NoRuns says that schedules and triggers start nothing for now.
 	NoRuns bool
+	// Replan says that stored due times may have been computed with other time zone rules or holidays.
+	Replan bool
 	// Log is told of bugs: a decision that panicked. May be nil.
 	Log func(msg string, args ...any)
 	// Sizes are set in tests only.
@@ -123,6 +125,7 @@ func Step(scratch *state.Scratch, in Input) Output {
 		b.out.Replies = append(b.out.Replies, reply)
 	}
 	b.fallDue()
+	b.replan()
 	b.schedules()
 	b.forget()
 	b.forgetStarts()

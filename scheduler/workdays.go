@@ -46,7 +46,7 @@ func NewWorkdays(c *state.Calendar) (*Workdays, error) {
 	add("hand", c.Days)
 	for _, i := range c.Imports {
 		add(i.File, i.Days)
-		ends(i.Until, "with the repeats of "+i.File+": import the file again")
+		ends(i.Until, "with the days of "+i.File+": import the file again, or a newer one of that name")
 	}
 	if c.Country != "" {
 		var err error

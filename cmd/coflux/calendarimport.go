@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -15,7 +17,11 @@ import (
 
 const calendarImportHelp = `
 Each all-day event of the file becomes a free day, as Outlook, Google Calendar and Apple Calendar export them. Events of several days and repeats are
-written out, from this year on for 15 years. The calendar is made if it does not exist.
+written out, from this year on for 15 years. The calendar is made if it does not exist. The command lists the imported days.
+
+A file of public holidays covers only a few years, and often has observances such as Valentine's Day, on which people work:
+
+  coflux calendars import bank holidays.ics --skip-observances --until 2028
 
 If you import a file with the same name again, its days replace those that it had before.
 `
@@ -24,39 +30,134 @@ If you import a file with the same name again, its days replace those that it ha
 const importedYears = 15
 
 // calendarsImportOptions read the days of a calendar from a file.
-type calendarsImportOptions struct{ working bool }
+type calendarsImportOptions struct {
+	working, skipObservances bool
+	until                    string
+}
 
 func (o *calendarsImportOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.working, "as-working", false, "make the days of the file working days instead of free days")
+	f.BoolVar(&o.skipObservances, "skip-observances", false, "leave out the events that the file marks as observances")
+	f.StringVar(&o.until, "until", "", "the last `DATE` or year that the file covers; the calendar ends there, and its schedules then pause instead of guessing")
+}
+
+// dates returns the first and the last day to import.
+func (o *calendarsImportOptions) dates(now time.Time) (from, until time.Time, err error) {
+	from = time.Date(now.Year(), time.January, 1, 0, 0, 0, 0, time.UTC)
+	limit := from.AddDate(importedYears+1, 0, -1)
+	if o.until == "" {
+		return from, limit, nil
+	}
+	if until, err = time.Parse("2006-1-2", o.until); err != nil {
+		until, err = time.Parse(time.DateOnly, o.until+"-12-31")
+	}
+	if err != nil || until.Format(time.DateOnly) < now.Format(time.DateOnly) || until.After(limit) {
+		return from, until, fmt.Errorf("--until takes a date or a year from today to %s, not %q", limit.Format(time.DateOnly), o.until)
+	}
+	return from, until, nil
+}
+
+// importedDay is a day in the JSON output of an import.
+type importedDay struct {
+	client.CalendarDay
+	Kind string `json:"kind,omitempty"`
 }
 
 func (o *calendarsImportOptions) run(ctx context.Context, a *app, args []string) error {
-	text, err := os.ReadFile(args[1])
+	name, path := args[0], args[1]
+	from, until, err := o.dates(time.Now())
 	if err != nil {
 		return err
 	}
-	year := time.Now().Year()
-	from, until := time.Date(year, time.January, 1, 0, 0, 0, 0, time.UTC), time.Date(year+importedYears, time.December, 31, 0, 0, 0, 0, time.UTC)
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
 	found, err := ics.Read(text, from, until)
 	if err != nil {
-		return fmt.Errorf("%s: %w", args[1], err)
+		return fmt.Errorf("%s: %w", path, err)
 	}
 	if len(found.Timed) > 0 {
 		a.say("warning: events that do not last whole days are left out: %d, the first one is %q", len(found.Timed), found.Timed[0])
 	}
-	if len(found.Days) == 0 {
-		return fmt.Errorf("%s has no all-day events in %d or later, so nothing was imported", args[1], year)
-	}
-	file := client.CalendarImport{File: filepath.Base(args[1])}
-	if found.Cut {
+	file := client.CalendarImport{File: filepath.Base(path)}
+	if found.Cut || o.until != "" {
 		file.Until = until.Format(time.DateOnly)
 	}
+	var imported []importedDay
 	for _, day := range found.Days {
 		if letters := []rune(day.Name); len(letters) > 100 {
 			day.Name = string(letters[:97]) + "..."
 		}
-		file.Days = append(file.Days, client.CalendarDay{Date: day.Date, Name: day.Name, Working: o.working})
+		if !o.skipObservances || day.Kind != ics.Observance {
+			d := client.CalendarDay{Date: day.Date, Name: day.Name, Working: o.working}
+			file.Days, imported = append(file.Days, d), append(imported, importedDay{d, day.Kind.String()})
+		}
 	}
-	did := fmt.Sprintf("Imported the days from %s to %s into calendar '%s', %d in all.", file.Days[0].Date, file.Days[len(file.Days)-1].Date, printable(args[0]), len(file.Days))
-	return setCalendar(ctx, a, args[0], map[string]any{"import": file}, did)
+	switch {
+	case len(imported) > 0:
+	case len(found.Days) > 0:
+		return fmt.Errorf("%s has only observances, so nothing was imported", path)
+	case o.until != "":
+		return fmt.Errorf("%s has no all-day events from %d to %s, so nothing was imported", path, from.Year(), file.Until)
+	default:
+		return fmt.Errorf("%s has no all-day events in %d or later, so nothing was imported", path, from.Year())
+	}
+	calendar, err := setCalendar(ctx, a, name, map[string]any{"import": file})
+	if err != nil {
+		return err
+	}
+	defer o.warn(a, name, found) // below the list, which may be long
+	if a.json() {
+		return a.printJSONValue(struct {
+			client.Calendar
+			Imported []importedDay `json:"imported"`
+		}{calendar, imported})
+	}
+	if err := a.table(importedRows(imported)); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(a.stdout, "\nImported the days from %s to %s into calendar '%s', %d in all.%s\n",
+		imported[0].Date, imported[len(imported)-1].Date, printable(name), len(imported), calendarSummary(calendar))
+	return err
+}
+
+func importedRows(days []importedDay) [][]string {
+	rows := [][]string{{"Date", "Day", "Is", "Kind", "Name"}}
+	for _, day := range days {
+		rows = append(rows, []string{day.Date, weekdayOf(day.CalendarDay), freeOrWorking(day.CalendarDay), cmp.Or(day.Kind, "-"), day.Name})
+	}
+	return rows
+}
+
+// warn reports the days that may not be meant to be free, and where the file seems to end.
+func (o *calendarsImportOptions) warn(a *app, name string, found ics.Found) {
+	ofKind := func(kind ics.Kind) []ics.Day {
+		return slices.DeleteFunc(slices.Clone(found.Days), func(day ics.Day) bool { return day.Kind != kind })
+	}
+	switch days := ofKind(ics.Observance); {
+	case o.skipObservances && len(days) == 0:
+		a.say("warning: the file marks no day as an observance, so none was left out: check the list")
+	case o.skipObservances:
+		a.say("Left out %s, such as %s %q.", count(len(days), "observance"), days[0].Date, days[0].Name)
+	case len(days) > 0 && !o.working:
+		a.say("warning: made %s free, such as %s %q. People usually work on these days: to leave them out, import the file again with --skip-observances",
+			count(len(days), "observance"), days[0].Date, days[0].Name)
+	}
+	if days := ofKind(ics.Regional); len(days) > 0 && !o.working {
+		a.say("warning: made %s free, such as %s %q. For those of other regions, use 'coflux calendars set %s --working DATE', or use --country with your region instead of the file",
+			count(len(days), "regional holiday"), days[0].Date, days[0].Name, printable(name))
+	}
+	if found.Last == "" {
+		return
+	}
+	last, year := "the file's last date is "+found.Last, found.Last[:len("2006")]
+	if found.Last < found.Days[len(found.Days)-1].Date {
+		last = "apart from repeats, " + last
+	}
+	if o.until == "" {
+		a.say("warning: %s, and schedules take later holidays for working days. To have them pause and alert instead, import it again with --until %s", last, year)
+	} else if o.until[:len(year)] > year {
+		a.say("warning: %s, so it may lack days before %s", last, o.until)
+	}
 }

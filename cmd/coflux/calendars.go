@@ -115,10 +115,21 @@ func (o *calendarsInspectOptions) run(ctx context.Context, a *app, args []string
 	fmt.Fprintln(a.stdout)
 	rows = [][]string{{"Date", "Day", "Is", "From", "Name"}}
 	for _, day := range c.Days {
-		date, _ := time.Parse(time.DateOnly, day.Date)
-		rows = append(rows, []string{day.Date, date.Format("Mon"), map[bool]string{false: "free", true: "working"}[day.Working], day.From, day.Name})
+		rows = append(rows, []string{day.Date, weekdayOf(day), freeOrWorking(day), day.From, day.Name})
 	}
 	return a.table(rows)
+}
+
+func weekdayOf(day client.CalendarDay) string {
+	date, _ := time.Parse(time.DateOnly, day.Date) // it was formatted that way
+	return date.Format("Mon")
+}
+
+func freeOrWorking(day client.CalendarDay) string {
+	if day.Working {
+		return "working"
+	}
+	return "free"
 }
 
 // calendarsSetOptions make or change a calendar.
@@ -167,7 +178,23 @@ func (o *calendarsSetOptions) run(ctx context.Context, a *app, args []string) er
 		forget = append(forget, dates...)
 	}
 	changes["days"], changes["forget"] = days, forget
-	return setCalendar(ctx, a, args[0], changes, "Saved calendar '"+printable(args[0])+"'.")
+	c, err := setCalendar(ctx, a, args[0], changes)
+	if err != nil {
+		return err
+	}
+	if a.json() {
+		return a.printJSONValue(c)
+	}
+	if o.flags.Changed("country") && c.Country != "" {
+		if slices.ContainsFunc(holidays.All(), func(p *holidays.Place) bool { return strings.HasPrefix(p.Code, c.Country+"-") }) {
+			a.say("%s has only the holidays of the whole country. 'coflux calendars countries %[1]s' lists its regions, which may have more.", c.Country)
+		}
+		if !o.flags.Changed("weekend") && !slices.Equal(c.Weekend, []string{"sat", "sun"}) {
+			a.say("The weekend of this calendar is: %s. If you work Monday to Friday, add --weekend sat,sun.", weekendText(c))
+		}
+	}
+	_, err = fmt.Fprintf(a.stdout, "Saved calendar '%s'.%s\n", printable(args[0]), calendarSummary(c))
+	return err
 }
 
 // datesOf writes out a day or a range of days. A range of every year may go across New Year.
@@ -191,11 +218,11 @@ func datesOf(text string) (dates []string, err error) {
 	return dates, nil
 }
 
-// setCalendar sends changes, and says what the calendar is like afterwards.
-func setCalendar(ctx context.Context, a *app, name string, changes map[string]any, did string) error {
+// setCalendar sends changes, and returns the calendar as it is afterwards.
+func setCalendar(ctx context.Context, a *app, name string, changes map[string]any) (client.Calendar, error) {
 	c, err := a.client()
 	if err != nil {
-		return err
+		return client.Calendar{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, submitPatience)
 	defer cancel()
@@ -204,30 +231,27 @@ func setCalendar(ctx context.Context, a *app, name string, changes map[string]an
 		err = c.SetCalendar(ctx, name, changes)
 	}
 	if err != nil {
-		return err
+		return client.Calendar{}, err
 	}
 	if _, known := before.Value[name]; !known && len(before.Value) > 0 { // its name may be misspelt
 		a.say("%s is a new calendar, beside %s.", name, strings.Join(slices.Sorted(maps.Keys(before.Value)), ", "))
 	}
 	doc, err := c.Calendars(ctx, 0)
 	if err != nil {
-		return fmt.Errorf("calendar %s is saved, but cannot be read: %w", name, err)
+		return client.Calendar{}, fmt.Errorf("calendar %s is saved, but cannot be read: %w", name, err)
 	}
-	now := doc.Value[name]
-	if a.json() {
-		return a.printJSONValue(now)
+	return doc.Value[name], nil
+}
+
+// calendarSummary returns sentences on the next holiday and the end, each after a space.
+func calendarSummary(c client.Calendar) (text string) {
+	if next := nextHoliday(c); next != "" {
+		text += " Its next holiday is " + printable(next) + "."
 	}
-	if next := nextHoliday(now); next != "" {
-		did += " Its next holiday is " + printable(next) + "."
+	if c.Until != "" {
+		text += " It knows the days until " + c.Until + "."
 	}
-	if now.Until != "" {
-		did += " It knows the days until " + now.Until + "."
-	}
-	if _, given := changes["country"]; given && now.Country != "" && slices.ContainsFunc(holidays.All(), func(p *holidays.Place) bool { return strings.HasPrefix(p.Code, now.Country+"-") }) {
-		a.say("%s has only the holidays of the whole country. 'coflux calendars countries %[1]s' lists its regions, which may have more.", now.Country)
-	}
-	_, err = fmt.Fprintln(a.stdout, did)
-	return err
+	return text
 }
 
 // calendarsDeleteOptions remove a calendar.

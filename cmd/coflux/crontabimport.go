@@ -20,6 +20,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/crontab"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/scheduler/cron"
+	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
 const importHelp = `
@@ -301,7 +302,7 @@ func machineZone() (string, error) {
 	if _, offset := time.Now().Zone(); zone == "Etc/UTC" || zone == "" && offset == 0 {
 		return "UTC", nil
 	}
-	if _, err := time.LoadLocation(zone); err != nil || zone == "" {
+	if _, err := timezones.Load(zone); err != nil || zone == "" {
 		return "", errors.New("this machine does not name its time zone: say it with --timezone, as in Europe/Berlin")
 	}
 	return zone, nil

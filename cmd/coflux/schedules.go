@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
 const schedulesHelp = `
@@ -133,7 +134,8 @@ func nextText(s client.Schedule) string {
 
 // zoneText is a time on the clock of a time zone, with the name of that: a schedule says "0 2 * * *" of its own zone.
 func zoneText(ms int64, zone string) string {
-	place, err := time.LoadLocation(zone)
+	timezones.Refresh()
+	place, err := timezones.Load(zone)
 	if err != nil { // this machine does not know it
 		place = time.UTC
 	}

@@ -31,7 +31,7 @@ type CalendarDay struct {
 type CalendarImport struct {
 	File string        `codec:"f"`
 	Days []CalendarDay `codec:"d,omitempty"`
-	// Until is the date up to which the repeats of the file were written out, "" if none goes on for longer.
+	// Until is the last date that the file covers or up to which its repeats were written out; "" = no end.
 	Until string `codec:"u,omitempty"`
 }
 

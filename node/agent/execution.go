@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/timezones"
 	"golang.org/x/sync/semaphore"
 )
 
@@ -122,7 +123,8 @@ const levelWarning = 4
 func (e *execution) start() {
 	job := pyexec.Job{ExecutionID: e.id, Items: e.assign.Items, Run: e.run, Memo: e.assign.Memo, Streams: json.RawMessage(e.assign.Streams), Code: e.assign.Code,
 		Module: e.assign.Module, Target: e.assign.Target, Outside: e.assign.Root || e.assign.Edited,
-		Timeout: time.Duration(e.assign.TimeoutMS) * time.Millisecond, ScheduledAt: e.assign.ScheduledAt, Zone: e.assign.Zone, Environment: e.a.gpuEnvironment(e.assign.GPUs)}
+		Timeout: time.Duration(e.assign.TimeoutMS) * time.Millisecond, ScheduledAt: e.assign.ScheduledAt, Zone: e.assign.Zone,
+		ZoneOffset: zoneOffset(e.assign.Zone, e.assign.ScheduledAt), Environment: e.a.gpuEnvironment(e.assign.GPUs)}
 	for i, v := range e.assign.Arguments {
 		arg, err := e.give(e.ctx, &v)
 		if err != nil {
@@ -379,4 +381,14 @@ func (e *execution) end(lost string) {
 	}
 	a.sendLocked(&wire.Frame{Terminated: &wire.Terminated{Executions: []string{e.id}}})
 	a.forgetLocked(e)
+}
+
+// zoneOffset returns the seconds by which a time zone is ahead of UTC at a Unix time in milliseconds.
+func zoneOffset(name string, at int64) int {
+	zone, err := timezones.Load(name)
+	if err != nil {
+		return 0
+	}
+	_, seconds := time.UnixMilli(at).In(zone).Zone()
+	return seconds
 }

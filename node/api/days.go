@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/archive"
+	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
 // mostDays is how far back whole days are counted.
@@ -37,7 +38,7 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	zone, err := time.LoadLocation(cmp.Or(r.URL.Query().Get("timezone"), "UTC"))
+	zone, err := timezones.Load(cmp.Or(r.URL.Query().Get("timezone"), "UTC"))
 	if err != nil || zone == time.Local {
 		return invalid("timezone", "invalid", quoted(r.URL.Query().Get("timezone"))+" is no time zone: give a name such as Europe/Berlin")
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/archive"
 	"github.com/coflux-mesh/coflux/node/clock"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
 const (
@@ -48,11 +49,14 @@ type leader struct {
 	kicked  bool          // an agent's situation changed: look whether something can be placed
 	closed  bool
 
-	Archiver   *archive.Archiver // nil if finished runs stay in the tables
-	again      int64             // log time at which placement has more to do, 0 for never; only its loop reads and sets it
-	background sync.WaitGroup
-	full       atomic.Bool // too few voters have room on their disks
-	Time       *logClock
+	Archiver *archive.Archiver // nil if finished runs stay in the tables
+	again    int64             // log time at which placement has more to do, 0 for never; only its loop reads and sets it
+	// plannedZones is the version of the time zone rules against which this leader has checked the
+	// stored due times.
+	plannedZones string
+	background   sync.WaitGroup
+	full         atomic.Bool // too few voters have room on their disks
+	Time         *logClock
 }
 
 // pending is a request that waits for its decision.
@@ -245,7 +249,7 @@ func (l *leader) nextWork() (now bool, in time.Duration) {
 		return true, 0
 	}
 	view := l.Store.View()
-	if l.Time.lag() > 0 {
+	if l.Time.lag() > 0 || l.plannedZones != timezones.Version() {
 		return true, 0
 	}
 	if l.kicked {
@@ -299,8 +303,10 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 	}
 	began := time.Now()
 	var out scheduler.Output
+	zones := timezones.Version()
 	err = contain.Call(l.Log, "a batch of decisions", func() {
-		out = scheduler.Step(scratch, scheduler.Input{Now: now, Random: l.random, Soft: l.Agents.Soft(), Requests: requests, NoRuns: l.full.Load(), Log: l.Log.Error})
+		out = scheduler.Step(scratch, scheduler.Input{Now: now, Random: l.random, Soft: l.Agents.Soft(), Requests: requests, NoRuns: l.full.Load(),
+			Replan: zones != l.plannedZones, Log: l.Log.Error})
 	})
 	if err != nil {
 		failed(batch, err)
@@ -310,6 +316,7 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 	decided := batch[:len(out.Replies)]
 	l.putBack(batch[len(out.Replies):])
 	if scratch.Empty() {
+		l.plannedZones = zones
 		return out.More, l.answerEmpty(decided, out)
 	}
 	proposed := time.Now()
@@ -329,6 +336,9 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 	case err != nil:
 		l.putBack(decided)
 		return false, err
+	}
+	if !out.More {
+		l.plannedZones = zones
 	}
 	traceTurn(l.Trace, decided, out, began, proposed)
 	l.Agents.tell(out.Events)

@@ -12,6 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/gossip"
 	"github.com/coflux-mesh/coflux/node/peers"
 	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
 const (
@@ -62,11 +63,14 @@ type answer struct {
 	gossip.Member
 	here  bool
 	ahead time.Duration // of its clock
+	zones string        // the version of its time zone rules
 }
 
 func (f *Faults) look(ctx context.Context) {
+	timezones.Refresh() // the system's package may have been updated
 	answers := f.ask(ctx)
 	found := slices.Concat(f.silent(f.Name(f.Self), answers, time.Now()), blockedUDP(answers, time.Now()), wrongClocks(f.Name(f.Self), f.Self, answers), sameNames(f.Gossip.Members()), f.missing(), f.wrongTime(time.Now()))
+	found = append(found, oldTimeZones(append(answers, answer{Member: gossip.Member{ID: f.Self, Name: f.Name(f.Self)}, zones: timezones.Version()}))...)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var list []seen
@@ -96,6 +100,7 @@ func (f *Faults) ask(ctx context.Context) []answer {
 			a, began := &answers[i], time.Now()
 			load, err := LoadOf(ctx, f.Peers, a.ID)
 			took := time.Since(began)
+			a.zones = load.TimeZones
 			if a.here = err == nil; a.here && load.Wall != 0 {
 				a.ahead = time.UnixMilli(load.Wall).Sub(began.Add(took / 2))
 			}
@@ -162,6 +167,25 @@ func wrongClocks(name, self string, answers []answer) (found []wire.Fault) {
 			}
 			found = append(found, wire.Fault{Kind: "clock", Node: a.ID, Name: a.Name,
 				Text: fmt.Sprintf("the clock of %s is %s %s those of most nodes: let that machine ask a time server", a.Name, roughly(apart.Abs()), word)})
+		}
+	}
+	return found
+}
+
+// oldTimeZones finds nodes with older time zone rules than another node. The leader's rules decide
+// when schedules are due, so these times could change with the leader.
+func oldTimeZones(nodes []answer) (found []wire.Fault) {
+	newest := nodes[0]
+	for _, n := range nodes {
+		if timezones.Newer(n.zones, newest.zones) {
+			newest = n
+		}
+	}
+	for _, n := range nodes {
+		if n.zones != "" && n.zones != newest.zones {
+			found = append(found, wire.Fault{Kind: "time zones", Node: n.ID, Name: n.Name,
+				Text: fmt.Sprintf("%s has the time zone rules %s, but %s has %s, so they may disagree on when a schedule is due: update the package tzdata or coflux-node on %[1]s",
+					n.Name, n.zones, newest.Name, newest.zones)})
 		}
 	}
 	return found

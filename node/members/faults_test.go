@@ -85,3 +85,17 @@ func TestSameNames(t *testing.T) {
 		t.Errorf("%v", found)
 	}
 }
+
+func TestOldTimeZones(t *testing.T) {
+	t.Parallel()
+	node := func(name, version string) answer {
+		return answer{Member: gossip.Member{ID: name, Name: name}, zones: version}
+	}
+	if found := oldTimeZones([]answer{node("unknown", ""), node("a", "2026f"), node("b", "2026f")}); len(found) > 0 {
+		t.Error(found)
+	}
+	found := oldTimeZones([]answer{node("a", "2026f"), node("b", "2027a"), node("unknown", "")})
+	if len(found) != 1 || found[0].Node != "a" || !strings.Contains(found[0].Text, "2026f, but b has 2027a") {
+		t.Error(found)
+	}
+}

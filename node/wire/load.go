@@ -15,6 +15,7 @@ type Load struct {
 	Stopping    bool               // it finishes its work and then ends
 	Append      time.Duration      // that an append to the log typically takes; 0 is not known
 	Wall        int64              // its clock, ms; 0 is not known
+	TimeZones   string             // the version of its time zone rules; "" is not known
 	Faults      []Fault            // that it sees around it
 	Machine     *client.MachineUse // nil is not known
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/modules"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/coflux-mesh/coflux/scheduler/timezones"
 	"github.com/hashicorp/go-hclog"
 )
 
@@ -79,6 +80,7 @@ type Worker struct {
 // New prepares a worker; nothing runs yet.
 func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	cfg = cfg.complete()
+	timezones.Refresh()
 	w := &Worker{cfg: cfg, log: logger, id: scheduler.WorkerPrefix + strings.ToLower(rand.Text()), fatal: make(chan error, 1)}
 	w.run, w.end = context.WithCancel(context.Background())
 	defer func() {

@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	_ "time/tzdata" // machines without a time zone database have one all the same
+
+	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
 // Limits of intervals, milliseconds.
@@ -34,7 +35,7 @@ func Parse(expression string, every int64, zone string) (*Timetable, error) {
 	if strings.EqualFold(zone, "local") {
 		return nil, errors.New("the time zone has to be the same on all machines, so name it, as in Europe/Berlin")
 	}
-	loc, err := time.LoadLocation(zone)
+	loc, err := timezones.Load(zone)
 	if err != nil {
 		return nil, fmt.Errorf("there is no time zone %q: name it as in Europe/Berlin", zone)
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
 // shown is what a clock and a calendar show at one minute.
@@ -31,7 +33,7 @@ type clock struct {
 
 func newClock(t *testing.T, zone string, year int) *clock {
 	t.Helper()
-	loc, err := time.LoadLocation(zone)
+	loc, err := timezones.Load(zone)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,12 +20,18 @@ from holidays.registry import COUNTRIES, FINANCIAL
 # The package knows the holidays of the Hindu calendar until 2035, and leaves them out of later years.
 FIRST, LAST = 2025, 2035
 
+# Hong Kong's default category has only the statutory holidays. Banks and offices close on the general ones.
+EXTRA_CATEGORIES = {"HK": ["optional"]}
+
 Days = dict[date, tuple[str, str]]
 
 
 def load(kind: Any, region: str | None) -> tuple[Any, Days]:
     language = "en_US" if "en_US" in kind.supported_languages else None
-    place = kind(subdiv=region, years=range(FIRST, min(LAST, kind.end_year) + 1), language=language)
+    # De facto holidays, such as Christmas Eve in Sweden, are free by law without being called public holidays.
+    wanted = [kind.default_category, "de_facto", *EXTRA_CATEGORIES.get(getattr(kind, "country", ""), [])]
+    categories = [category for category in wanted if category in kind.supported_categories]
+    place = kind(subdiv=region, years=range(FIRST, min(LAST, kind.end_year) + 1), language=language, categories=categories)
     days = {day: ("w", "") for day in place.weekend_workdays} | {day: ("f", name) for day, name in place.items()}
     return place, {day: what for day, what in days.items() if FIRST <= day.year <= LAST}
 

@@ -11,6 +11,7 @@ func TestDays(t *testing.T) {
 	for _, c := range []struct{ place, date, want string }{
 		{"DE", "2027-03-26", "free"}, {"germany", "2027-01-06", ""}, {"de/by", "2027-01-06", "free"}, {"DE-BY", "2027-10-03", "free"},
 		{"US", "2027-07-05", "free"}, {"UK-SCT", "2027-08-02", "free"}, {"UK", "2027-08-02", ""}, {"XECB", "2027-03-29", "free"}, {"CN", "2025-01-26", "working"},
+		{"SE", "2027-06-25", "free"}, {"SE", "2027-12-24", "free"}, {"SE", "2027-12-31", "free"}, {"SE", "2027-04-30", ""}, {"HK", "2027-03-26", "free"},
 	} {
 		p, err := Find(c.place)
 		if err != nil {

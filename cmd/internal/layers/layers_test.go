@@ -20,25 +20,25 @@ const module = "github.com/coflux-mesh/coflux"
 // all packages below. The sentence above a row says what the package does.
 var may = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
-	"cmd/coflux":         {"node/render", "node/webhook", "node/brief", "node/usertext", "node/modules", "node/worker", "node/api/client", "consensus/trust", "node/backup", "node/recovery", "node/bundle", "node/environment", "node/schema", "node/similar", "node/visible", "pyexec", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "scheduler/cron", "scheduler/holidays", "cmd/internal/..."},
+	"cmd/coflux":         {"node/render", "node/webhook", "node/brief", "node/usertext", "node/modules", "node/worker", "node/api/client", "consensus/trust", "node/backup", "node/recovery", "node/bundle", "node/environment", "node/schema", "node/similar", "node/visible", "pyexec", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "scheduler/cron", "scheduler/holidays", "cmd/internal/...", "scheduler/timezones"},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their errors, transport to ask the mesh about a damaged node,
 	// and trust to recognise tokens.
 	"cmd/internal/daemon": {"node", "node/usertext", "node/keys", "node/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
 	// Data for the eyes of developers: decides with the scheduler, and writes what a node would.
 	"cmd/internal/sample": {"node/api", "node/api/client", "node/asset", "node/blob", "node/journal", "scheduler", "consensus", "consensus/state", "cmd/internal/version"},
-	"cmd/internal/ics":    nil,
+	"cmd/internal/ics":    {"scheduler/timezones"},
 	"cmd/internal/...":    {"node", "node/api/client", "node/similar", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},
 	// Assembles a node.
-	"node": {"node/...", "scheduler", "consensus", "consensus/...", "pyexec", "pyexec/..."},
+	"node": {"node/...", "scheduler", "consensus", "consensus/...", "pyexec", "pyexec/...", "scheduler/timezones"},
 	// The items of streams, for agents and workers.
 	"node/streams": {"node/archive", "node/clock", "node/wire", "scheduler", "consensus/state", "pyexec"},
 	// How nodes ask each other, and find the leader.
 	"node/peers": {"node/leader", "node/wire", "node/contain", "node/api", "node/blob", "node/blobcare", "node/journal", "node/logs", "scheduler", "consensus", "consensus/transport", "consensus/state"},
 	// Which nodes are there, and how one leaves.
-	"node/members": {"node/peers", "node/wire", "node/leader", "node/agent", "node/gossip", "node/blob", "node/blobcare", "node/api", "node/clock", "scheduler", "consensus", "consensus/state"},
+	"node/members": {"node/peers", "node/wire", "node/leader", "node/agent", "node/gossip", "node/blob", "node/blobcare", "node/api", "node/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
 	// An agent without a node.
-	"node/worker": {"node/modules", "node/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/blob", "node/clock", "node/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor"},
+	"node/worker": {"node/modules", "node/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/blob", "node/clock", "node/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
 	// The Python code that a node serves.
 	"node/modules": {"node/members", "node/agent", "node/gossip", "node/api", "node/api/client", "node/blob", "node/bundle", "node/contain", "node/disk", "node/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine"},
 	// Keeps room for the state.
@@ -48,9 +48,9 @@ var may = map[string][]string{
 	// The secret of the mesh, tokens, certificates, joining.
 	"node/keys": {"node/usertext", "node/peers", "node/api", "node/clock", "node/vault", "scheduler", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "consensus/state"},
 	// Decides, and tells the agents.
-	"node/leader": {"node/wire", "node/trace", "node/contain", "node/archive", "node/vault", "node/clock", "scheduler", "consensus", "consensus/state"},
+	"node/leader": {"node/wire", "node/trace", "node/contain", "node/archive", "node/vault", "node/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
 	// Runs what the leader assigns.
-	"node/agent": {"node/newfiles", "node/s3", "node/brief", "node/wire", "node/trace", "node/contain", "node/asset", "node/blob", "node/clock", "node/journal", "node/mask", "node/recent", "node/schema", "node/vault", "node/api/client", "scheduler", "consensus/state", "pyexec", "pyexec/confine"},
+	"node/agent": {"node/newfiles", "node/s3", "node/brief", "node/wire", "node/trace", "node/contain", "node/asset", "node/blob", "node/clock", "node/journal", "node/mask", "node/recent", "node/schema", "node/vault", "node/api/client", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones"},
 	// What agents and the leader say to each other.
 	"node/wire": {"consensus/state", "scheduler", "node/api/client"},
 	// How busy the machine is.
@@ -66,7 +66,7 @@ var may = map[string][]string{
 	// For tests.
 	"node/planted": nil,
 	// Answers HTTP requests; bundle, environment: what a client can mend.
-	"node/api": {"node/newfiles", "node/wire", "node/render", "node/webhook", "node/archive", "node/costs", "node/audit", "node/brief", "node/notify", "node/openid", "node/api/client", "node/api/compat", "scheduler", "scheduler/holidays", "consensus/state", "consensus/trust", "node/asset", "node/blob", "node/bundle", "node/environment", "node/journal", "node/schema", "node/similar", "node/visible"},
+	"node/api": {"node/newfiles", "node/wire", "node/render", "node/webhook", "node/archive", "node/costs", "node/audit", "node/brief", "node/notify", "node/openid", "node/api/client", "node/api/compat", "scheduler", "scheduler/holidays", "consensus/state", "consensus/trust", "node/asset", "node/blob", "node/bundle", "node/environment", "node/journal", "node/schema", "node/similar", "node/visible", "scheduler/timezones"},
 	// Speaks HTTP with a node, and defines the documents.
 	"node/api/client": {"node/api/compat", "consensus/trust"},
 	// Keeps older nodes from ignoring request fields.
@@ -137,8 +137,9 @@ var may = map[string][]string{
 	// The rules: what happens to runs.
 	"scheduler": {"consensus/state", "scheduler/cron", "scheduler/holidays"},
 	// Times of schedules.
-	"scheduler/cron":     nil,
-	"scheduler/holidays": nil,
+	"scheduler/cron":      {"scheduler/timezones"},
+	"scheduler/timezones": nil,
+	"scheduler/holidays":  nil,
 	// Raft and its members.
 	"consensus": {"consensus/logstore", "consensus/transport", "consensus/state"},
 	// Raft's log on disk, which names damage.

@@ -32,7 +32,7 @@ type CalendarDay struct {
 type CalendarImport struct {
 	File  string        `json:"file"`
 	Days  []CalendarDay `json:"days"`
-	Until string        `json:"until,omitempty"` // the day up to which its repeats were written out, if some go on for longer
+	Until string        `json:"until,omitempty"` // the last day that it covers, at which the calendar ends
 }
 
 // Calendars lists the calendars of the mesh by name, with the days of a year; 0 means the next twelve months.

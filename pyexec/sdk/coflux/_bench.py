@@ -105,7 +105,7 @@ def _run(folder: str) -> tuple[str, Any]:
     os.makedirs(work, exist_ok=True)
     os.chdir(_script.directory() or work)
     if step["scheduledAt"]:
-        _schedules.recorded = types.SimpleNamespace(scheduled_at=step["scheduledAt"], zone=step["zone"], zone_offset=0)
+        _schedules.recorded = types.SimpleNamespace(scheduled_at=step["scheduledAt"], zone=step["zone"], zone_offset=None)
     _local.context.results = {name: functools.partial(stored.value, value) for name, value in step["results"].items()}
     function = target.fn
     for call in step["calls"]:

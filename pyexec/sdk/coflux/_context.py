@@ -78,7 +78,7 @@ class Context:
         self.linger = 0.0  # for how many seconds the process may go on after that
         self.scheduled_at: int | None = None  # for when the run was planned, epoch milliseconds
         self.zone: str | None = None  # the time zone of its schedule, None = UTC
-        self.zone_offset = 0  # seconds by which that was ahead of UTC then
+        self.zone_offset: int | None = None  # seconds by which that was ahead of UTC then, by the node's rules
         self.streams: dict[str, Any] = {"buffer": 0}  # how its streams are written, where the code does not say it
         self.checkpoints: dict[str, Any] = {}  # what _checkpoints knows of them, by name
         self.together = False  # the process makes several calls, one after the other (_batch)

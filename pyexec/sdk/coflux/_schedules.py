@@ -82,14 +82,19 @@ def scheduled_time() -> datetime | None:
     context = _context.entered() or recorded
     if context is None or context.scheduled_at is None:
         return None
-    from datetime import datetime, timedelta, timezone, tzinfo
+    from datetime import datetime, timedelta, timezone
 
-    zone: tzinfo = timezone.utc
-    if context.zone:
-        from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+    at = datetime.fromtimestamp(context.scheduled_at / 1000, timezone.utc)
+    if not context.zone:
+        return at
+    from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-        try:
-            zone = ZoneInfo(context.zone)
-        except ZoneInfoNotFoundError:  # a machine without a time zone database, such as many containers
-            zone = timezone(timedelta(seconds=context.zone_offset), context.zone)
-    return datetime.fromtimestamp(context.scheduled_at / 1000, zone)
+    offset = timedelta(seconds=context.zone_offset or 0)
+    try:
+        local = at.astimezone(ZoneInfo(context.zone))
+        if context.zone_offset is None or local.utcoffset() == offset:
+            return local
+    except ZoneInfoNotFoundError:
+        pass
+    # Python has no time zone database, as in many containers, or an older one than the node.
+    return at.astimezone(timezone(offset, context.zone))

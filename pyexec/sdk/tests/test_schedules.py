@@ -64,5 +64,9 @@ class SchedulesTest(unittest.TestCase):
         self.assertEqual(coflux.scheduled_time(), datetime(2026, 1, 1, tzinfo=timezone.utc))
         context.zone = "America/New_York"
         self.assertEqual(str(coflux.scheduled_time()), "2025-12-31 19:00:00-05:00")
+        context.zone_offset = -5 * 3600
+        self.assertEqual(type(coflux.scheduled_time().tzinfo).__name__, "ZoneInfo")
+        context.zone_offset = -4 * 3600  # the node has newer rules than Python
+        self.assertEqual(str(coflux.scheduled_time()), "2025-12-31 20:00:00-04:00")
         context.zone, context.zone_offset = "Unknown/Here", 3600
         self.assertEqual(str(coflux.scheduled_time()), "2026-01-01 01:00:00+01:00")

@@ -1,0 +1,48 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// replan corrects the stored due times that were computed with other time zone rules or public
+// holidays than this node has. Otherwise the next run would start an hour off, or not at all.
+func (b *batch) replan() {
+	if !b.Replan {
+		return
+	}
+	for _, s := range slices.Collect(b.scratch.View().AllSchedules()) {
+		if s.Plan.Zone+s.Plan.Calendar != "" && s.Due+s.Delay() > b.Now && !b.schedule(s, (*firing).replan) {
+			return
+		}
+	}
+}
+
+// replan never moves the due time into the past, nor to a local time that has had its run (RULES.md 6).
+func (f *firing) replan() error {
+	table, err := NewTimetable(&f.View, f.Plan)
+	if err != nil {
+		return nil // Blocked says why
+	}
+	const maxShift = 26 * 60 * 60_000 // between any two offsets from UTC
+	after, due := f.now-f.Delay(), f.Due
+	switch {
+	case f.Local != "" && table.Local(due) != f.Local: // the offset has changed
+		at := table.Next(due - maxShift)
+		for at != 0 && table.Local(at) < f.Local {
+			at = table.Next(at)
+		}
+		if at > after && table.Local(at) == f.Local {
+			due = at
+		}
+	case table.Next(due-1) != due: // it is no due time any more. A later one follows once it is skipped
+		if at := table.Next(after); at != 0 && at < due && !slices.ContainsFunc(f.Past, func(o state.Outcome) bool { return o.At >= at }) {
+			due = at
+		}
+	}
+	if due != f.Due {
+		f.Due, f.Local, f.changed = due, table.Local(due), true
+	}
+	return nil
+}

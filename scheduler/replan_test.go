@@ -1,0 +1,57 @@
+package scheduler
+
+import (
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+func TestReplanCorrectsStoredDueTimes(t *testing.T) {
+	t.Parallel()
+	vancouver := state.Plan{Cron: "0 6 * * *", Zone: "America/Vancouver"}
+	sweden := state.Plan{Cron: "last working day at 18:00", Calendar: "bank"}
+	for name, c := range map[string]struct {
+		plan                  state.Plan
+		now, due, local, want string // all but local in UTC
+	}{
+		"right":                  {vancouver, "2027-01-05T01:00", "2027-01-05T13:00", "2027-01-05T06:00", "2027-01-05T13:00"},
+		"an hour late":           {vancouver, "2027-01-05T01:00", "2027-01-05T14:00", "2027-01-05T06:00", "2027-01-05T13:00"},
+		"too late to correct":    {vancouver, "2027-01-05T13:30", "2027-01-05T14:00", "2027-01-05T06:00", "2027-01-05T14:00"},
+		"today has had its run":  {vancouver, "2027-01-04T12:30", "2027-01-05T12:00", "2027-01-05T06:00", "2027-01-05T13:00"},
+		"a new holiday":          {sweden, "2027-12-01T00:00", "2027-12-31T18:00", "2027-12-31T18:00", "2027-12-30T18:00"},
+		"the new time is over":   {sweden, "2027-12-31T00:00", "2027-12-31T18:00", "2027-12-31T18:00", "2027-12-31T18:00"},
+		"a time that is skipped": {sweden, "2027-10-01T00:00", "2027-11-30T18:00", "2027-11-30T18:00", "2027-11-30T18:00"},
+	} {
+		at := func(text string) int64 {
+			parsed, err := time.Parse("2006-01-02T15:04", text)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return parsed.UnixMilli()
+		}
+		r, w := scheduling(t, state.Plan{Cron: "@yearly"})
+		r.ok(&SetCalendar{Name: "bank", Country: new("SE")})
+		r.ok(&storeDue{w, c.plan, at(c.due), c.local})
+		r.now, r.replan = at(c.now), true
+		r.step()
+		if s := r.store.View().Schedule(w, "s"); s.Due != at(c.want) || len(s.Past) > 0 {
+			t.Errorf("%s: due at %v, want %s; past: %v", name, time.UnixMilli(s.Due).UTC(), c.want, s.Past)
+		}
+	}
+}
+
+// storeDue writes a due time as a node with other rules would have.
+type storeDue struct {
+	workspace string
+	plan      state.Plan
+	due       int64
+	local     string
+}
+
+func (r *storeDue) decide(d *decision) (Answer, error) {
+	s := *d.Schedule(r.workspace, "s")
+	s.Plan, s.Due, s.Local = r.plan, r.due, r.local
+	d.Put(&s)
+	return Answer{}, nil
+}
