@@ -23,7 +23,7 @@ type calledDoc struct {
 	Repeated bool    `json:"repeated"` // an earlier request with the same id has started the run
 	// Result is there if the webhook waits, and the run was completed in time. It is plain JSON, as 'coflux runs result' prints it.
 	Result json.RawMessage `json:"result,omitempty"`
-	// Status is that of the run, if the request is a repeat.
+	// Status is failed, abandoned or cancelled if the request is a repeat whose run has ended that way.
 	Status string `json:"status,omitempty"`
 	// Warning says why the result of a completed run is missing, or that the run of a repeat has failed.
 	Warning string `json:"warning,omitempty"`
@@ -91,15 +91,18 @@ func writeMessage(w http.ResponseWriter, result json.RawMessage) {
 	}
 }
 
-// describeRepeat adds the status of the first run to the response to a redelivery. The HTTP status
+// describeRepeat says in the response to a redelivery if the first run has failed. The HTTP status
 // stays a success: after an error the sender would retry, and in the end disable the webhook.
 func (s *Server) describeRepeat(ctx context.Context, h *state.Webhook, doc *calledDoc) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	if reading, err := s.State.Read(ctx, false); err == nil {
-		doc.Status = s.deliveryStatus(ctx, reading.View, h, *doc.RunID)
+	reading, err := s.State.Read(ctx, false)
+	if err != nil {
+		return
 	}
-	if how := unsuccessful[doc.Status]; how != "" {
+	status := s.deliveryStatus(ctx, reading.View, h, *doc.RunID)
+	if how := unsuccessful[status]; how != "" {
+		doc.Status = status
 		doc.Warning = fmt.Sprintf("the run of the first delivery %s, and a redelivery starts no other: 'coflux runs rerun %s' runs it again", how, *doc.RunID)
 	}
 }

@@ -162,7 +162,7 @@ func TestWebhookRepeatsAndLimits(t *testing.T) {
 		const order = `{"item":1}`
 		h.says(h.call(`{"zen":"?"}`, "X-GitHub-Event", "ping", "X-GitHub-Delivery", "p"), 200, `"runId":null`)
 		h.says(h.call(order, "X-GitHub-Delivery", "a"), 202, `"repeated":false`)
-		repeated := `{"runId":"` + h.runs()[0].ID + `","repeated":true,"status":"queued"}`
+		repeated := `{"runId":"` + h.runs()[0].ID + `","repeated":true}`
 		time.Sleep(20 * time.Second)
 		h.says(h.call(order), 202, "")
 		rep := h.call(order, "Idempotency-Key", "b")
