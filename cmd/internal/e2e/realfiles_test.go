@@ -33,7 +33,6 @@ func startSSH(t *testing.T, sshd, keygen string) string {
 	if os.Geteuid() == 0 {
 		s.must(os.MkdirAll("/run/sshd", 0o755)) // Debian's service creates it otherwise
 	}
-	s.dir = t.TempDir()
 	for _, key := range []string{"host", "client"} {
 		s.run(keygen, "-q", "-t", "ed25519", "-N", "", "-f", key)
 	}
