@@ -42,15 +42,14 @@ func (s *Server) findWebhook(r *http.Request) (*state.View, *state.Webhook, erro
 
 // checkWebhook answers the GET or HEAD request with which some senders test a URL before they save
 // it. A request with data or the secret in a header is meant as a delivery. It is refused, so that
-// its sender does not take it for delivered.
+// its sender does not take it for delivered. So is any request to a webhook without sender options.
 func (s *Server) checkWebhook(w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
-	if query.Del("secret"); len(query) > 0 || r.ContentLength != 0 || r.Header.Get("Authorization") != "" {
+	query.Del("secret")
+	_, h, err := s.findWebhook(r)
+	if err != nil || senderOf(h.Terms) == (webhook.Sender{}) || len(query) > 0 || r.ContentLength != 0 || r.Header.Get("Authorization") != "" {
 		w.Header().Set("Allow", http.MethodPost)
 		return &Error{Code: CodeMethod, Message: "a GET request cannot start a run", Hint: "set the sender's method to POST"}
-	}
-	if _, _, err := s.findWebhook(r); err != nil {
-		return err
 	}
 	writeJSON(w, http.StatusOK, calledDoc{Warning: "no run was started: that takes a POST request"})
 	return nil

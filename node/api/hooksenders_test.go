@@ -98,9 +98,11 @@ func TestRedeliveryReportsTheFailedRun(t *testing.T) {
 func TestGetChecksAWebhook(t *testing.T) {
 	t.Parallel()
 	h := newHooked(t, `,"body":"item"`)
+	h.says(ask(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 405, "POST")
+	h = newHooked(t, `,"body":"item","sender":"jira"`)
 	h.says(ask(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 200, "no run was started")
 	h.says(ask(h.s, "HEAD", h.Path, ""), 200, "")
-	h.says(ask(h.s, "GET", h.Path+"x", ""), 404, "no webhook")
+	h.says(ask(h.s, "GET", h.Path+"x", ""), 405, "POST")
 	h.says(ask(h.s, "GET", h.Path+"?payload=1&secret="+h.Secret, ""), 405, "POST")
 	h.says(ask(h.s, "GET", h.Path, "", "Authorization", "Bearer "+h.Secret), 405, "POST")
 	if len(h.runs()) > 0 {

@@ -71,7 +71,7 @@ var chapters = []chapter{
 		{route: "POST /hooks/{webhook}", query: hookQuery{}, takes: content("*/*"), gives: calledDoc{},
 			more: "It needs the secret of the webhook or a signature, and no token. The body is JSON, a form or a text. The status is 202 if the answer does not have the end of the run. " +
 				"With the sender slack or jira it is 200, and a form from Slack is answered with the result as a Slack message, or with no body."},
-		{route: "GET /hooks/{webhook}", query: hookQuery{}, gives: calledDoc{}, more: "Some senders test a URL this way before they save it. A request with a body, the header Authorization, or another query than the secret gets 405."},
+		{route: "GET /hooks/{webhook}", query: hookQuery{}, gives: calledDoc{}, more: "Some senders test a URL this way before they save it. It works for a webhook with sender, signature or deliveryId. For others it gets 405, as does a request with a body, the header Authorization, or another query than the secret."},
 	}},
 	{"Deployments", []exchange{
 		{route: "GET /topics/workspaces/{workspace}/deployments", query: readQuery{}, gives: map[string]client.Deployment{}},

@@ -85,7 +85,8 @@ func IsPart(name string) bool {
 
 // Load reads the parts of a trigger's state, by name.
 func Load(parts map[string][]byte) (*Memory, error) {
-	m := &Memory{stamps: map[identity]int64{}, records: map[identity]record{}, before: parts}
+	files := len(parts) / 2 * perPart // an estimate
+	m := &Memory{stamps: make(map[identity]int64, files), records: make(map[identity]record, files), before: parts}
 	for name, text := range parts {
 		var err error
 		switch {

@@ -227,7 +227,7 @@ def _pattern(pattern: object) -> str:
 
 
 def _exclusions(exclude: object) -> list[str]:
-    given = exclude if isinstance(exclude, (list, tuple)) else [exclude]
+    given: Sequence[Any] = exclude if isinstance(exclude, (list, tuple)) else [exclude]
     texts = [os.fspath(each) if isinstance(each, os.PathLike) else each for each in given]
     if not all(isinstance(text, str) and text for text in texts):
         raise TypeError(f'exclude is a pattern or a list of patterns, such as ["done", "*.bak"], not {exclude!r}')
