@@ -17,6 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/brief"
 	"github.com/coflux-mesh/coflux/node/render"
 	"github.com/coflux-mesh/coflux/node/schema"
+	"github.com/coflux-mesh/coflux/node/webhook"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
