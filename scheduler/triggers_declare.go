@@ -102,7 +102,7 @@ func (r *redeclaration) followNames() error {
 	claimed := map[string]string{}
 	for _, t := range r.declared() {
 		old, name := r.Trigger(r.workspace, t.Name()), t.Source.Name
-		if old != nil && old.Removed && name == "" {
+		if old != nil && old.Removed && (name == "" || name == old.Source.Name) {
 			if last := r.lastSuccessor(old); last != nil && r.after(last).Removed {
 				r.from[t.Name()] = last
 			}
@@ -156,23 +156,31 @@ func (r *redeclaration) guessRenames() error {
 	if len(added) == 0 {
 		return nil
 	}
+	taken := slices.Collect(maps.Values(r.from))
 	others := slices.DeleteFunc(slices.Collect(r.Triggers(r.workspace)), func(t *state.Trigger) bool {
 		stateless := len(t.Memory) == 0 && !t.Paused && t.Waiting == 0
-		return stateless || t.Successor != "" || slices.Contains(slices.Collect(maps.Values(r.from)), t)
+		return stateless || t.Successor != "" || slices.Contains(taken, t)
 	})
+	// Triggers that are removed now come first, and then those that have run most recently.
+	slices.SortStableFunc(others, func(a, b *state.Trigger) int { return cmp.Compare(latestRun(b), latestRun(a)) })
 	guesses := map[string]string{}
-	for least := sameEverything; least > unlike; least-- {
-		for _, t := range added {
-			i := slices.IndexFunc(others, func(other *state.Trigger) bool { return r.likeness(t, other) >= least })
-			if i < 0 || guesses[t.Name()] != "" {
-				continue
+	for _, current := range []bool{true, false} {
+		for least := sameEverything; least > unlike; least-- {
+			for _, t := range added {
+				if guesses[t.Name()] != "" {
+					continue
+				}
+				i := slices.IndexFunc(others, func(other *state.Trigger) bool { return other.Removed != current && r.likeness(t, other) >= least })
+				if i < 0 {
+					continue
+				}
+				if guesses[t.Name()] = others[i].Name(); r.carryOver {
+					r.from[t.Name()] = others[i]
+				} else {
+					t.Resembles = others[i].Name()
+				}
+				others = slices.Delete(others, i, i+1)
 			}
-			if guesses[t.Name()] = others[i].Name(); r.carryOver {
-				r.from[t.Name()] = others[i]
-			} else {
-				t.Resembles = others[i].Name()
-			}
-			others = slices.Delete(others, i, i+1)
 		}
 	}
 	if len(guesses) == 0 || !r.confirmRenames || r.carryOver {
@@ -184,6 +192,13 @@ func (r *redeclaration) guessRenames() error {
 	}
 	return &Error{Code: CodeTriggerRenamed, Message: "triggers seem to be renamed: " + strings.Join(pairs, ", "), Details: guesses,
 		Hint: "repeat the request with carryOver to keep their state, or without confirmRenames to start them afresh"}
+}
+
+func latestRun(t *state.Trigger) int64 {
+	if len(t.Past) == 0 {
+		return 0
+	}
+	return t.Past[len(t.Past)-1].At
 }
 
 // How much an added trigger looks like another one.

@@ -196,4 +196,15 @@ func TestCarryingOverAndRollingBack(t *testing.T) {
 	if r.wantState("m/c="); r.get("m/c").Resembles != "m/a" {
 		t.Errorf("it resembles %q", r.get("m/c").Resembles)
 	}
+
+	// The state comes from the trigger that is removed now, also when a rollback is undone.
+	r.find("m/c", "3")
+	q = r.deployment(map[string]state.Source{"m/d": named("drop")})
+	q.CarryOver = true
+	r.deploy(q)
+	r.wantState("m/d=3")
+	r.deploy(r.deployment(map[string]state.Source{"m/c": drop}))
+	r.find("m/c", "4")
+	r.deploy(r.deployment(map[string]state.Source{"m/d": named("drop")}))
+	r.wantState("m/d=4")
 }

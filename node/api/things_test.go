@@ -71,7 +71,7 @@ func (m *memory) furnish(workspace, word string) things {
 	}
 	m.must(&scheduler.SetSecret{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, name, word)})
 	hook := m.must(&scheduler.AddWebhook{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, sealedAs(name), plain["secret"].(string)),
-		Terms: state.WebhookTerms{Module: module, Target: word + "_flow", PerMinute: 1000, MaxSize: 1000}}).Webhook
+		Terms: state.WebhookTerms{Module: module, Target: word + "_flow", PerMinute: 1000, MaxSize: 1000, Signature: "X-Signature"}}).Webhook
 	m.must(&scheduler.PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: module, Target: word + "_flow", Cron: "@daily"}})
 	for i, bundle := range []string{"aa", "bb"} {
 		m.must(&scheduler.Deploy{Workspace: w, Name: name, Expects: i, BlobKey: bundle, Imports: []string{word}, Modules: []scheduler.ModuleManifest{{Module: word}}})

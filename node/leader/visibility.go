@@ -15,8 +15,11 @@ import (
 )
 
 const (
-	// A survey waits for the first answer for surveyTimeout, and then for the others for surveyGrace.
+	// A survey waits for surveyTimeout until it can conclude, and then for surveyGrace for the rest.
 	surveyTimeout, surveyGrace = 2 * time.Minute, 2 * time.Second
+	// resurvey is the max pause between surveys while a node does not see the directories. Its runs
+	// may be waiting for that, and a trigger does not poll while it is paused or has a backlog.
+	resurvey = 30 * time.Second
 	// probeSchema is the schema number from which agents answer probes.
 	probeSchema = 3
 )
@@ -132,7 +135,7 @@ func (k *looks) tickSurveysLocked(view *state.View) {
 			}
 		default:
 			v.fresh = v.fresh && k.l.Clock() < s.deadline
-			if len(v.wanted) > 0 {
+			if len(v.wanted) > 0 || v.anyMissing() && k.l.Clock() >= s.deadline+resurvey {
 				k.beginSurveyLocked(view, t, v)
 			}
 		}
@@ -150,11 +153,29 @@ func (k *looks) probed(session string, answer *wire.Probed) {
 	}
 	s := v.survey
 	delete(s.pending, session)
-	s.answers[session], s.deadline = answer, min(s.deadline, k.l.Clock()+surveyGrace)
+	if s.answers[session] = answer; v.canConclude() {
+		s.deadline = min(s.deadline, k.l.Clock()+surveyGrace)
+	}
 	if len(s.pending) == 0 || s.ended {
 		k.endSurveyLocked(key, v)
 		k.dispatchLocked()
 	}
+}
+
+// canConclude reports whether a survey can do without its missing answers. A node without the share
+// is the first to answer, so an empty answer says nothing about a node that has no verdict yet.
+func (v *visibility) canConclude() bool {
+	for _, a := range v.survey.answers {
+		if len(slices.Concat(a.Samples...)) > 0 {
+			return true
+		}
+	}
+	return !slices.ContainsFunc(v.survey.sessions, func(s *state.Session) bool { return v.of[s.ID] == scheduler.VisibilityUnknown })
+}
+
+// anyMissing reports whether a node of the latest survey does not see the directories.
+func (v *visibility) anyMissing() bool {
+	return v.survey != nil && slices.ContainsFunc(v.survey.sessions, func(s *state.Session) bool { return v.of[s.ID] == scheduler.DirectoryMissing })
 }
 
 func (k *looks) endSurveyLocked(key triggerKey, v *visibility) {
@@ -211,7 +232,7 @@ func (v *visibility) judge(poller string) {
 	switch {
 	case len(problems) > 0:
 		v.problem, v.hidden, v.repeats = strings.Join(problems[:min(len(problems), 3)], "; "), hidden, v.repeats+1
-	case v.empty && slices.ContainsFunc(s.sessions, func(s *state.Session) bool { return v.of[s.ID] == scheduler.DirectoryMissing }):
+	case v.empty && v.anyMissing():
 		v.hidden = false
 	default:
 		v.problem, v.hidden, v.repeats = "", false, 0

@@ -3,6 +3,7 @@ package leader
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
@@ -62,5 +63,33 @@ func TestWhichNodesSeeADirectory(t *testing.T) {
 		if seeing != c.seeing || !has(said.Warning, c.warning) || !has(said.Error, c.err) {
 			t.Errorf("%q: %q see it, warning %q, error %q", c.surveys, seeing, said.Warning, said.Error)
 		}
+	}
+}
+
+func TestASurveyWaitsForSlowNodesWithoutAVerdict(t *testing.T) {
+	t.Parallel()
+	for answers, want := range map[string]bool{"|?|?": false, "!|?|?": false, "|x|?": true} {
+		if got := (&visibility{survey: surveyOf(answers)}).canConclude(); got != want {
+			t.Errorf("%s: it can conclude: %t", answers, got)
+		}
+	}
+}
+
+func TestANodeWithoutTheShareIsAskedAgainWithoutPolls(t *testing.T) {
+	t.Parallel()
+	now := time.Duration(0)
+	agents, put := agentsWith(t, func() time.Duration { return now }, &state.Session{ID: "b", Workspace: "w", State: state.SessionOpen})
+	put(&state.Trigger{Workspace: "w", Module: "m", Target: "f", Paused: true, Source: state.Source{Kind: state.SourceFiles, What: []string{"/drop/*"}}})
+	agents.l.Agents = agents
+	k, key, first := newLooks(agents.l), triggerKey{"w", "m/f"}, surveyOf("x|")
+	v := k.visibilityLocked(key)
+	v.survey = first
+	k.endSurveyLocked(key, v)
+	if k.tick(); v.survey != first {
+		t.Error("the next survey follows at once")
+	}
+	now += 2 * resurvey
+	if k.tick(); v.survey == first {
+		t.Error("no survey follows")
 	}
 }

@@ -41,10 +41,10 @@ type Listing struct {
 	exclusions Exclusions
 	limit      int
 
-	markers    map[string]File // by path
-	neighbors  []File          // the other files, if a marker applies to a tree
-	incoming   []string        // matching paths that rsync is still writing under a temporary name
-	downloads  map[string]bool // the stems of .part files, with their directories
+	markers    map[string]File   // by path
+	neighbors  []File            // the other files, if a marker applies to a tree
+	incoming   map[string]string // the matching paths that temporary files of rsync are going to get
+	downloads  map[string]bool   // the stems of .part files, with their directories
 	unmatched  map[string]bool
 	excluded   tally
 	unreadable tally // directories
@@ -54,7 +54,7 @@ type Listing struct {
 func NewListing(s *state.Source) (*Listing, error) {
 	exclusions, err := ParseExclusions(s.Exclude)
 	return &Listing{source: s, exclusions: exclusions, limit: MaxFiles,
-		markers: map[string]File{}, downloads: map[string]bool{}, unmatched: map[string]bool{}}, err
+		markers: map[string]File{}, incoming: map[string]string{}, downloads: map[string]bool{}, unmatched: map[string]bool{}}, err
 }
 
 // add records the file p.Folder+rest. It calls stat only if the file matters.
@@ -100,7 +100,7 @@ func (l *Listing) wants(p Pattern, rest string) bool {
 	case strings.HasPrefix(name, "."):
 		final, ok := rsyncTarget(rest)
 		if ok && matches(p.parts, strings.Split(final, "/"), false) && !p.skips(path.Base(final), false) && !l.exclusions.match(p.Folder, final) {
-			l.incoming = append(l.incoming, p.Folder+final)
+			l.incoming[p.Folder+rest] = p.Folder + final
 		}
 	case !skipped && len(l.unmatched) < MaxFiles:
 		l.unmatched[p.Folder+rest] = true

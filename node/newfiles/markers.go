@@ -59,6 +59,8 @@ type tree struct {
 	temporary, other uint64
 	// overtaken means that a file was written after the marker.
 	overtaken bool
+	// incoming is a matching file that rsync has begun after the marker, and has not finished.
+	incoming string
 }
 
 // nearestMarker returns the marker in the directory of a file or above it, up to the pattern's.
@@ -76,7 +78,7 @@ func (l *Listing) nearestMarker(f File) (File, bool) {
 func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
 	m, l := p.memory, p.listing
 	// A marker that had its run has a stamp. Those from before an upgrade or existing=False count as such.
-	used := m.scope.Since == 0 && (len(m.before) > 0 || p.source.SkipExisting)
+	used := m.upgraded() || len(m.before) == 0 && p.source.SkipExisting
 	for _, marker := range l.markers {
 		id := identityOf(marker)
 		if p.present[id] = true; used {
@@ -84,6 +86,11 @@ func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
 		}
 	}
 	trees := map[string]*tree{}
+	for _, marker := range l.markers {
+		if !m.hadRun(identityOf(marker)) {
+			trees[marker.Path] = &tree{marker: marker}
+		}
+	}
 	for _, f := range candidates {
 		marker, ok := l.nearestMarker(f)
 		if !ok {
@@ -99,21 +106,36 @@ func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
 		return nil
 	}
 	p.addNeighbors(trees)
-	incoming := p.incomingFiles()
 	for _, t := range trees {
-		if p.dropUnmarked(t); len(t.files) == 0 {
-			continue
-		}
-		if name, ok := incoming[t.marker.Path]; ok {
-			p.report.wait("waits for rsync to finish a file", name)
-		} else {
-			groups = append(groups, Group{Files: p.settled(t), Marked: true, marker: identityOf(t.marker)})
+		if t.incoming != "" {
+			p.report.wait("waits for rsync to finish a file", t.incoming)
+		} else if p.dropUnmarked(t); len(t.files) > 0 {
+			groups = append(groups, Group{Files: p.settled(t), Marked: true, marker: t.marker})
+		} else if !m.hadRun(identityOf(t.marker)) {
+			p.expire(t)
 		}
 	}
 	return groups
 }
 
+// expire makes a marker without new files count as used once no copy can be following it.
+func (p *Poll) expire(t *tree) {
+	rested := min(p.unchangedFor(identityOf(t.marker)), p.unchangedFor(fact(t.marker.Path, "idle", t.temporary+t.other)))
+	if left := cmp.Or(p.source.Rest, copyRest) - rested; left > 0 {
+		p.again(left)
+	} else {
+		p.useMarker(t.marker)
+	}
+}
+
+// useMarker records that a marker says nothing about files that are written later.
+func (p *Poll) useMarker(marker File) {
+	p.memory.stamps[identityOf(marker)] = started
+	delete(p.memory.records, fact(marker.Path, "waiting", 0))
+}
+
 func (p *Poll) addNeighbors(trees map[string]*tree) {
+	var present map[string]bool
 	for _, f := range p.listing.neighbors {
 		marker, _ := p.listing.nearestMarker(f)
 		t := trees[marker.Path]
@@ -122,6 +144,20 @@ func (p *Poll) addNeighbors(trees map[string]*tree) {
 		}
 		_, rsync := rsyncTarget(f.Path)
 		t.observe(f, rsync || isTemporary(path.Base(f.Path)))
+		// The random suffix of rsync nearly always has a capital, and names such as .env.sample have none.
+		final, suffix := p.listing.incoming[f.Path], path.Ext(f.Path)
+		if final == "" || suffix == strings.ToLower(suffix) || f.Touched < marker.Touched {
+			continue
+		}
+		if present == nil {
+			present = map[string]bool{}
+			for _, f := range p.listing.Files {
+				present[f.Path] = true
+			}
+		}
+		if !present[final] {
+			t.incoming = final
+		}
 	}
 }
 
@@ -133,23 +169,6 @@ func (t *tree) observe(f File, temporary bool) {
 		t.other += hash
 	}
 	t.overtaken = t.overtaken || f.Touched > t.marker.Touched
-}
-
-// incomingFiles returns a file that rsync has not finished for each tree that has one, by marker.
-func (p *Poll) incomingFiles() map[string]string {
-	missing, incoming := map[string]bool{}, map[string]string{}
-	for _, name := range p.listing.incoming {
-		missing[name] = true
-	}
-	for _, f := range p.listing.Files {
-		delete(missing, f.Path)
-	}
-	for name := range missing {
-		if marker, ok := p.listing.nearestMarker(File{Path: name}); ok {
-			incoming[marker.Path] = name
-		}
-	}
-	return incoming
 }
 
 // dropUnmarked removes the files that are newer than the marker, unless they were copied with it: a

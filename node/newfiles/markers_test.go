@@ -16,6 +16,7 @@ func TestMarkers(t *testing.T) {
 	a, grown, b := at(0, "a.csv", "1"), at(1, "a.csv", "12"), at(0, "b.csv", "2")
 	part, marker, later := at(0, "x/a.json", "1"), at(1, "x/_SUCCESS", ""), at(20, "x/b.json", "2")
 	two := []File{part, marker, at(0, "y/day=1/a.json", "1"), at(0, "y/day=2/a.json", "1"), at(1, "y/_SUCCESS", ""), at(0, "z/a.json", "1")}
+	second, hidden := []File{at(3590, "x/a.json", "3"), at(3591, "x/_SUCCESS", ""), at(3592, "x/b.json", "4")}, at(2, "x/.data.sha256", "")
 	slow := success
 	slow.Rest = 60_000
 	playAll(t, map[string]scenario{
@@ -24,6 +25,9 @@ func TestMarkers(t *testing.T) {
 		"a run for each tree": {success, []step{poll(1, "", two...), poll(2, "x/a.json | y/day=1/a.json y/day=2/a.json", two...)}},
 		"a used marker": {success, []step{poll(1, "", part, marker), poll(2, "x/a.json", part, marker), poll(3, "", marker),
 			poll(20, "", marker, later), poll(99, "", marker, later), poll(100, "", at(100, "x/_SUCCESS", ""), later), poll(101, "x/b.json", at(100, "x/_SUCCESS", ""), later)}},
+		"a marker without files":   {success, []step{poll(1, "", marker), poll(11, "", marker), poll(20, "", marker, later), poll(99, "", marker, later)}},
+		"the next export, by scp":  {success, []step{poll(1, "", part, marker), poll(2, "x/a.json", part, marker), poll(3600, "", second...), poll(3610, "x/a.json x/b.json", second...)}},
+		"a hidden file":            {state.Source{Marker: "_SUCCESS"}, []step{poll(2, "", part, marker, hidden), poll(12, "x/a.json", part, marker, hidden)}},
 		"yesterday's marker":       {success, []step{poll(20, "", at(-86400, "x/_SUCCESS", ""), later), poll(99, "", at(-86400, "x/_SUCCESS", ""), later)}},
 		"an old marker, preserved": {success, []step{poll(20, "", copied(20, marker), later), poll(99, "", copied(20, marker), later)}},
 		"rest":                     {slow, []step{poll(1, "", part, marker), poll(60, "", part, marker), poll(61, "x/a.json", part, marker)}},

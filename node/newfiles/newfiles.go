@@ -48,7 +48,7 @@ type Group struct {
 	// Marked means that the files are one marked tree, so a batch needs all of them.
 	Marked bool
 
-	marker identity
+	marker File
 }
 
 // Compare finds the new files of a listing, and records in the memory what it has seen. now is log
@@ -86,7 +86,7 @@ func (p *Poll) classify() (candidates, unhashed []File) {
 	m := p.memory
 	var widened func(File) bool
 	if p.source.SkipExisting {
-		widened = m.scope.widened(p.source, p.now)
+		widened = m.scope.widened(p.source)
 	}
 	for _, f := range p.listing.Files {
 		id := identityOf(f)
@@ -103,6 +103,8 @@ func (p *Poll) classify() (candidates, unhashed []File) {
 		case known:
 		case p.source.SkipExisting && len(m.before) == 0:
 			m.stamps[id], known = started, true
+		case m.upgraded() && p.listing.overlookedBeforeUpgrade(f):
+			m.stamps[id], known, r.remark = started, true, remarkOverlooked
 		case widened != nil && widened(f):
 			m.stamps[id], known, r.remark = started, true, remarkWidened
 		}
@@ -206,7 +208,7 @@ func (p *Poll) Finish() {
 	for _, g := range p.Ready {
 		waits := func(f File) bool { return p.memory.records[identityOf(f)].since != 0 }
 		if g.Marked && !slices.ContainsFunc(g.Files, waits) {
-			p.memory.stamps[g.marker] = started
+			p.useMarker(g.marker)
 		}
 	}
 	p.memory.sweep(p.present, len(p.listing.Files) > 0, p.now)

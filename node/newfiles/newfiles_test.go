@@ -54,7 +54,7 @@ func (w *watcher) poll(second int64, files ...File) string {
 	for _, text := range w.source.What {
 		p, _ := Parse(text)
 		for _, f := range files {
-			must(w.T, listing.add(p, f.Path[1:], func() (File, bool) { return f, true }))
+			must(w.T, listing.add(p, strings.TrimPrefix(f.Path, p.Folder), func() (File, bool) { return f, true }))
 		}
 	}
 	return w.compare(second, listing)
@@ -172,7 +172,15 @@ func TestMovingAFileBelowThePatternDoesNotLoop(t *testing.T) {
 	w.wantNote("moved to a subfolder after their run: /Archive/2026/1-a")
 	w.play(poll(3, "done/b", at(0, "done/b", "2")), poll(4, "in/alt/a", movedTo("in/alt/a", a)), poll(5, "", movedTo("in/alt/a", a)))
 	w.wantNote("started another run for moved or copied files")
-	w.play(poll(6, "", movedTo("in/alt/alt/a", a)))
+	w.play(poll(6, "", movedTo("in/alt/alt/a", a)), poll(7, "2026/12/12/a", movedTo("2026/12/12/a", a)))
+
+	object := func(second int64, key string) File {
+		f := at(second, key, "1")
+		f.Path = "s3://bucket" + f.Path
+		return f
+	}
+	w = &watcher{T: t, source: state.Source{What: []string{"s3://bucket/**"}}}
+	w.play(poll(0, "a", object(0, "a")), poll(5, "", object(5, "done/a")))
 }
 
 func TestWideningThePattern(t *testing.T) {
@@ -207,9 +215,12 @@ func TestAnUpgradeStartsNoRun(t *testing.T) {
 	(&watcher{T: t, parts: released(a), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", a, marker, unfinished), poll(99, "", a, marker, unfinished))
 	(&watcher{T: t, parts: released(), source: state.Source{SkipExisting: true}}).play(poll(5, "a", a))
 
-	// That version found nothing for this pattern, so its files are old to existing=False.
-	literal := state.Source{What: []string{"/[2026] in/*"}, SkipExisting: true}
-	(&watcher{T: t, parts: released(), source: literal}).play(poll(5, "", at(0, "[2026] in/a", "1")))
+	// That version overlooked these files.
+	w := &watcher{T: t, parts: released(), source: state.Source{What: []string{"/[2026] in/*"}}}
+	w.play(poll(5, "", at(0, "[2026] in/a", "1")), poll(6, "[2026] in/b", at(0, "[2026] in/a", "1"), at(0, "[2026] in/b", "1")))
+	w.wantNote("had overlooked")
+	below := at(0, "day=1/a", "1")
+	(&watcher{T: t, parts: released(), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", below, marker), poll(99, "", below, marker))
 }
 
 // A node of version 0.1.0 reads only the stamps.

@@ -6,18 +6,22 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
+
+	"github.com/coflux-mesh/coflux/node/s3"
 )
 
 // outputDirectories are the usual names of the directories to which workflows move their input.
 var outputDirectories = []string{"archive", "archived", "complete", "completed", "done", "error", "errors", "failed", "finished", "imported", "processed", "rejected"}
 
 // inOutputDirectory reports whether a file is where a workflow may have moved it: a directory below
-// the pattern's has one of the usual names, or the same name as another, as in old/old/a.csv.
+// the pattern's has one of the usual names, or the same name as another, as in old/old/a.csv but not
+// in 2026/12/12/a.csv.
 func inOutputDirectory(f File) bool {
 	names := strings.Split(strings.ToLower(f.Path[f.root:]), "/")
 	names = names[:len(names)-1]
 	for i, name := range names {
-		if slices.Contains(outputDirectories, name) || slices.Contains(names[:i], name) {
+		if slices.Contains(outputDirectories, name) || slices.Contains(names[:i], name) && strings.ContainsFunc(name, unicode.IsLetter) {
 			return true
 		}
 	}
@@ -106,7 +110,7 @@ func (p *Poll) isRepeat(f File, h history) bool {
 	case known && r.latest == r.processed:
 	case p.source.ByContent && h.contents[r.latest]:
 		r.remark = remarkDuplicate
-	case !known && inOutputDirectory(f) && h.moved(r):
+	case !known && inOutputDirectory(f) && (h.moved(r) || s3.Is(f.Path) && r.latest.known() && h.contents[r.latest]): // S3 gives a moved object a new time
 		r.remark = remarkMoved
 	case p.source.ByContent && p.pending[r.latest]:
 		return true // the next poll knows whether the other file has got its run

@@ -16,14 +16,16 @@ const (
 	remarkMoved
 	remarkDuplicate
 	remarkRepeated
+	remarkOverlooked
 )
 
 var remarkTexts = map[remark]string{
-	remarkNone:      "skips known files that have not changed",
-	remarkWidened:   "skips old files that match since the pattern was changed, because of existing=False; touch a file to get a run",
-	remarkMoved:     "skips files that were moved to a subfolder after their run",
-	remarkDuplicate: "skips files whose content has had a run",
-	remarkRepeated:  `started another run for moved or copied files, which exclude= or identity="content" prevents`,
+	remarkNone:       "skips known files that have not changed",
+	remarkWidened:    "skips old files that match since the pattern was changed, because of existing=False; touch a file to get a run",
+	remarkOverlooked: "skips files that the version before the upgrade had overlooked; touch a file, and then its marker if it has one, to get a run",
+	remarkMoved:      "skips files that were moved to a subfolder after their run",
+	remarkDuplicate:  "skips files whose content has had a run",
+	remarkRepeated:   `started another run for moved or copied files, which exclude= or identity="content" prevents`,
 }
 
 // tally counts files, and keeps one as an example.

@@ -18,11 +18,8 @@ type scope struct {
 
 // widened returns a function that reports whether a file is older than the trigger, and matches only
 // because the patterns have changed. It returns nil if they have not.
-func (old scope) widened(s *state.Source, now int64) func(File) bool {
-	if old.Since == 0 {
-		return func(f File) bool { return f.Modified < now && !matchedBeforeUpgrade(s.What, f) }
-	}
-	if slices.Equal(old.Patterns, s.What) && slices.Equal(old.Exclude, s.Exclude) {
+func (old scope) widened(s *state.Source) func(File) bool {
+	if old.Since == 0 || slices.Equal(old.Patterns, s.What) && slices.Equal(old.Exclude, s.Exclude) {
 		return nil
 	}
 	var patterns []Pattern
@@ -39,10 +36,17 @@ func (old scope) widened(s *state.Source, now int64) func(File) bool {
 	}
 }
 
-// matchedBeforeUpgrade reports whether version 0.1.0 would have found a matching file. It found
-// nothing for the plain name of a directory in S3, or for a literal name with brackets.
-func matchedBeforeUpgrade(patterns []string, f File) bool {
-	return !slices.ContainsFunc(patterns, func(text string) bool {
+// upgraded reports whether the latest poll was the last of version 0.1.0.
+func (m *Memory) upgraded() bool { return m.scope.Since == 0 && len(m.before) > 0 }
+
+// overlookedBeforeUpgrade reports whether version 0.1.0 would never have started a run for a file:
+// its marker is in a parent directory, its pattern is the plain name of a directory in S3, or its
+// pattern spells out a name with brackets. Such files may be years old.
+func (l *Listing) overlookedBeforeUpgrade(f File) bool {
+	if marker, ok := l.nearestMarker(f); ok && marksTree(l.source.Marker) && directory(marker.Path) != directory(f.Path) && marker.Modified >= f.Modified {
+		return true
+	}
+	return slices.ContainsFunc(l.source.What, func(text string) bool {
 		literal, _, _ := strings.Cut(text, "*")
 		return s3.Is(text) && directory(f.Path) == text+"/" || strings.Contains(literal, "[") && strings.HasPrefix(f.Path, literal)
 	})
