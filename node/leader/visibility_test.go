@@ -78,7 +78,7 @@ func TestASurveyWaitsForSlowNodesWithoutAVerdict(t *testing.T) {
 func TestANodeWithoutTheShareIsAskedAgainWithoutPolls(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
-	agents, put := agentsWith(t, func() time.Duration { return now }, &state.Session{ID: "b", Workspace: "w", State: state.SessionOpen})
+	agents, put := agentsWith(t, func() time.Duration { return now }, &state.Setting{Name: state.SettingSchema, Value: 3})
 	put(&state.Trigger{Workspace: "w", Module: "m", Target: "f", Paused: true, Source: state.Source{Kind: state.SourceFiles, What: []string{"/drop/*"}}})
 	agents.l.Agents = agents
 	k, key, first := newLooks(agents.l), triggerKey{"w", "m/f"}, surveyOf("x|")
