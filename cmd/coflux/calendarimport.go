@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -107,7 +108,12 @@ func (o *calendarsImportOptions) run(ctx context.Context, a *app, args []string)
 	if err != nil {
 		return err
 	}
-	defer o.warn(a, name, found) // below the list, which may be long
+	defer func() { // below the list, which may be long
+		o.warn(a, name, found)
+		if last := imported[len(imported)-1].Date; calendar.Until != "" && calendar.Until < last {
+			a.say("warning: the calendar still ends on %s, where its country or another file ends. If this file continues that file, import that one again without --until", calendar.Until)
+		}
+	}()
 	if a.json() {
 		return a.printJSONValue(struct {
 			client.Calendar
@@ -156,8 +162,17 @@ func (o *calendarsImportOptions) warn(a *app, name string, found ics.Found) {
 		last = "apart from repeats, " + last
 	}
 	if o.until == "" {
-		a.say("warning: %s, and schedules take later holidays for working days. To have them pause and alert instead, import it again with --until %s", last, year)
+		a.say("warning: %s, and schedules take later holidays for working days. To have them pause and alert instead, import it again with --until and the last date "+
+			"that the file covers completely, such as %s", last, coveredUntil(found.Last))
 	} else if o.until[:len(year)] > year {
 		a.say("warning: %s, so it may lack days before %s", last, o.until)
 	}
+}
+
+// coveredUntil suggests a value for --until. A file that ends early in a year lacks the rest of it.
+func coveredUntil(last string) string {
+	if year, day, _ := strings.Cut(last, "-"); day >= "12-01" {
+		return year
+	}
+	return last
 }

@@ -63,7 +63,8 @@ func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Web
 		if result.Error != nil {
 			why = strings.TrimPrefix(result.Error.Type, "builtins.") + ": " + brief.FirstLine(result.Error.Message)
 		}
-		return &Error{Code: CodeRunFailed, Message: "the run ended without a result: " + why, Details: map[string]string{"runId": answer.RunID, "status": statusOf(result.Type.String())}}
+		return &Error{Code: CodeRunFailed, Message: "the run ended without a result: " + why, Hint: doc.Warning,
+			Details: map[string]string{"runId": answer.RunID, "status": statusOf(result.Type.String())}}
 	}
 	switch sender := senderOf(h.Terms); {
 	case sender.ShowsResponse(r.Header):

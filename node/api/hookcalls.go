@@ -155,7 +155,11 @@ func (s *Server) prove(r *http.Request, h *state.Webhook, body func() ([]byte, e
 	if err = senderOf(h.Terms).Authenticate(r, secret, time.Now(), body); err == nil || errors.As(err, new(*Error)) {
 		return err
 	}
-	return &Error{Code: scheduler.CodeUnauthorized, Message: err.Error(), Hint: "give the sender the secret of the webhook; 'coflux webhooks renew' makes a new one"}
+	hint := "give the sender the secret of the webhook; 'coflux webhooks renew' makes a new one"
+	if senderOf(h.Terms).MakesSecret() {
+		hint = "check the clocks, and give the webhook the sender's signing secret with 'coflux webhooks renew --secret-file'"
+	}
+	return &Error{Code: scheduler.CodeUnauthorized, Message: err.Error(), Hint: hint}
 }
 
 // hookArguments makes the arguments of a run, which are checked like those of any submission.

@@ -39,7 +39,14 @@ func (e *event) stamp(name ical.ComponentProperty) (stamp, bool) {
 }
 
 // wallTime converts a stamp to the zone in which the event starts.
-func (e *event) wallTime(s stamp) time.Time { return e.zones.wallTime(s, e.start.zone) }
+func (e *event) wallTime(s stamp) time.Time {
+	wall := e.zones.wallTime(s, e.start.zone)
+	// Outlook may write the local midnights of an all-day event in UTC. They lie within -13 and +11 hours.
+	if strings.EqualFold(e.value("X-MICROSOFT-CDO-ALLDAYEVENT"), "TRUE") && strings.HasSuffix(e.value("DTSTART"), "Z") && e.value("RRULE") == "" {
+		return wall.Add(13 * time.Hour).Truncate(oneDay)
+	}
+	return wall
+}
 
 func (e *event) dayOf(s stamp) time.Time { return e.wallTime(s).Truncate(oneDay) }
 

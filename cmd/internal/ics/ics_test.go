@@ -30,6 +30,8 @@ func TestRead(t *testing.T) {
 		"DTSTART;TZID=Somewhere:20270514T000000 DTEND;TZID=Somewhere:20270515T000000":                                          "2027-05-14",
 		"DTSTART:20270514T000000 DTEND:20270515T235900":                                                                        "2027-05-14 2027-05-15",
 		"DTSTART:20270514T090000Z DTEND:20270514T100000Z":                                                                      "timed",
+		"DTSTART:20270111T230000Z DTEND:20270112T230000Z X-MICROSOFT-CDO-ALLDAYEVENT:TRUE":                                     "2027-01-12",
+		"DTSTART:20270111T080000Z DTEND:20270113T080000Z X-MICROSOFT-CDO-ALLDAYEVENT:TRUE":                                     "2027-01-11 2027-01-12",
 		"DTSTART:20270514T000000 DTEND:20270514T100000":                                                                        "timed",
 		"DTSTART;VALUE=DATE:20270514 STATUS:CANCELLED":                                                                         "",
 		"DTSTART;VALUE=DATE:16041224 RRULE:FREQ=YEARLY":                                                                        "2027-12-24 2028-12-24 cut",

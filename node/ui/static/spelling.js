@@ -20,8 +20,8 @@ export function readNumber(text, whole) {
     const decimal = typed.endsWith("0") ? typed.replace(/[.,]?0{1,3}$/, "") : `${typed}0`;
     throw new Error(`"${typed}" can be read in two ways. Write ${typed.replace(/[.,]/, "")}${whole && /[.,]/.test(decimal) ? "" : ` or ${decimal}`}.`);
   }
-  if (whole && !/^-?\d+$/.test(number)) throw new Error(`"${text}" is not a whole number.`);
-  return number;
+  if (whole && !/^-?\d+(\.0+)?$/.test(number)) throw new Error(`"${text}" is not a whole number.`);
+  return whole ? number.replace(/\.0+$/, "") : number;
 }
 
 /** Returns a typed date as 2026-12-31. It throws a sentence if there is not exactly one. */

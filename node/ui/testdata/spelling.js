@@ -9,6 +9,7 @@ for (const [typed, number] of Object.entries({
 })) assert.equal(readNumber(typed), number);
 for (const typed of ["1.2.3", "12 34", "1,234.567,8", "1.234 567", "5 €", "2²", "-", "31.12.2026"]) assert.throws(() => readNumber(typed), /not a number\. Write/, typed);
 assert.equal(readNumber("1.200.300", true), "1200300");
+assert.equal(readNumber("12,00", true), "12");
 assert.throws(() => readNumber("1,5", true), /not a whole number/);
 
 // Both spellings that a question offers are accepted.

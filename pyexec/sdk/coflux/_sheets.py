@@ -41,7 +41,7 @@ def rows(
         table = _sheets_csv.read(path, Headings(columns), encoding)
     for column, kind in types.items():
         _sheets_types.convert(table, column, kind)
-    _sheets_types.warn_about_total(table, types)
+    _sheets_types.warn_about_totals(table, types)
     for warning in table.warnings:
         # node/api/deskwarnings.go finds the warnings in the log by this value.
         _context.logger().log(_WARNING, warning, {"shown_to": "sender"})

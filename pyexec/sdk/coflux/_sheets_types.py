@@ -9,12 +9,12 @@ from __future__ import annotations
 import contextlib
 import math
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from typing import Any
 
-from coflux._sheets_table import Table, quote
+from coflux._sheets_table import Table, quote, row_numbers
 
 # The readings of a value, by format. A value that is the same in all formats has the key _ANY.
 Readings = dict[str, Any]
@@ -31,7 +31,9 @@ _NUMBERS = {
     for point, group, indian in [(".", ",", r"|[1-9]\d?(?:,\d\d)+,\d{3}"), (",", ".", "")]
 }
 _PLAIN_SIGNS = str.maketrans("−–’\xa0\u202f\u2009０１２３４５６７８９．，－／：", "--'   0123456789.,-/:")
-_TOTAL = re.compile(r"\b(?:tota+l|sum|som|gesamt|celkem|razem|итог|合計|合计)", re.IGNORECASE)
+_NO_CENTS = re.compile(r"(?<=\d[.,])(?:--?|—)(?=\)?$)")  # 120,- is a whole amount, not a negative one
+_TOTAL = re.compile(r"\b(?:sub|zwischen|end)?(?:tota+l|sum|som|gesamt|celkem|razem|итог|合計|合计|小計)", re.IGNORECASE)
+_TOTAL_LABEL = re.compile(r"(?:sub|grand )?total:?|(?:zwischen|gesamt)?summe:?", re.IGNORECASE)
 
 _MONTHS = "january february march april may june july august september october november december".split()
 _TIME = r"(?P<hour>\d\d?):(?P<minute>\d\d)(?::(?P<second>\d\d)(?:[.,](?P<fraction>\d+))?)? ?(?P<half>[AP]M)? ?(?P<zone>Z|UTC|[-+]\d\d(?::?[0-5]\d)?)?"
@@ -67,18 +69,28 @@ def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
         table.rows[number][column] = value
 
 
-def warn_about_total(table: Table, columns: Iterable[str]) -> None:
-    """Warns if the last row adds up a converted column, because a sum would count it twice."""
-    if len(table.rows) < 3:
-        return
-    *others, (number, last) = table.rows.items()
-    if not any(cell is None or isinstance(cell, str) and _TOTAL.search(cell) for cell in last.values()):
-        return
-    for column in columns:
-        amounts = [float(row[column]) for _, row in others if type(row[column]) in _NUMBER_TYPES]
-        if len(amounts) > 1 and type(last[column]) in _NUMBER_TYPES and last[column] and math.isclose(sum(amounts), last[column]):
-            table.warnings.append(f"Row {number} of {table.source} looks like a total, and was read like any other row: check that it is not counted twice.")
-            return
+def warn_about_totals(table: Table, columns: Iterable[str]) -> None:
+    """Warns of rows that add up a converted column, because a sum would count them twice."""
+    found = sorted({number for column in columns for number in _totals(table, column)})
+    if found:
+        table.warnings.append(f"What looks like a total in {table.source} was read like any other row ({row_numbers(found)}): check that it is not counted twice.")
+
+
+def _totals(table: Table, column: str) -> Iterator[int]:
+    """Yields the rows that are called a total, or may be one and equal the sum of the rows above."""
+    amounts = {number: float(row[column]) for number, row in table.rows.items() if type(row[column]) in _NUMBER_TYPES}
+    whole = section = 0.0
+    last = max(amounts, default=0)
+    for count, (number, amount) in enumerate(amounts.items()):
+        cells = table.rows[number].values()
+        labels = [cell for cell in cells if isinstance(cell, str)]
+        may_be = any(map(_TOTAL.search, labels)) or number == last and count > 1 and None in cells
+        adds_up = amount and (math.isclose(amount, whole) or math.isclose(amount, section))
+        if may_be and adds_up or count and any(map(_TOTAL_LABEL.fullmatch, labels)):
+            section = 0.0
+            yield number
+        else:
+            whole, section = whole + amount, section + amount
 
 
 def _in_one_format(values: dict[int, Any], read: Callable[[Any], Readings], noun: str, refuse: Callable[[int, str], ValueError]) -> dict[int, Any]:
@@ -133,7 +145,9 @@ def _decimals(value: Any) -> Readings:
     if currency := _CURRENCY.search(text):
         before, after = text[: currency.start()].strip(), text[currency.end() :].strip()
         text = before + after if before in ("", "-", "+", "(") or after in ("", "-", ")") else ""
-    signed = _SIGNED.fullmatch(text)
+        if text == "-":  # the accounting format shows zero as "$ -"
+            return {_ANY: Decimal(0)}
+    signed = _SIGNED.fullmatch(_NO_CENTS.sub("00", text))
     if not signed:
         return {}
     sign = "-" if signed["plain"] is None else signed["sign"]

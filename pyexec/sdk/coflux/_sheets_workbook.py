@@ -142,5 +142,7 @@ def _fill(table: Table, cells: Cells, headings: Headings, hidden: bool | None) -
                 table.rows[number][column] = None
         if repeated[column]:
             table.warnings.append(f"The column {column} of {table.source} has merged cells, so the number above was repeated in {row_numbers(repeated[column])}.")
+        if zeros := [number for number in table.rows if (number, positions[column]) in cells.doubtful]:
+            table.warnings.append(f"The column {column} of {table.source} has formulas whose result 0 may not be calculated ({row_numbers(zeros)}): {_RECALCULATE}.")
     if hidden is None and (unseen := [number for number in table.rows if number in cells.hidden_rows]):
         table.warnings.append(f"Hidden or filtered rows of {table.source} were read too ({row_numbers(unseen)}): delete them if they should not count.")

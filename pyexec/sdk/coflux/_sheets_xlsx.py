@@ -67,6 +67,7 @@ class Cells:
     rows: dict[int, dict[int, Any]] = field(default_factory=dict)
     hidden_rows: set[int] = field(default_factory=set)
     merges: list[Merge] = field(default_factory=list)
+    doubtful: set[tuple[int, int]] = field(default_factory=set)  # formulas whose 0 may be a placeholder
 
 
 class Workbook:
@@ -112,6 +113,8 @@ class Workbook:
         if self._recalculates and not calculated:  # XlsxWriter stores 0 for every formula
             for row, column in zeros:
                 found.rows[row][column] = UNCALCULATED
+        elif self._recalculates:
+            found.doubtful.update(zeros)
         return found
 
     def _main_part(self) -> str:

@@ -181,6 +181,8 @@ class Types(Case):
             (Decimal, "1,200|1,200,300|12,34,567.5", [Decimal(1200), Decimal(1200300), Decimal("1234567.5")]),
             (float, "1\xa0234,5|−5|5-|(1,5)|0,125|+,5|1E-3", [1234.5, -5.0, -5.0, -1.5, 0.125, 0.5, 0.001]),
             (float, "CHF 1'234.50|-CHF 2|3 CHF|(CHF 4)", [1234.5, -2.0, 3.0, -4.0]),
+            (float, "120,- €|1.200,--|-3,–|3,45 €|€ -", [120.0, 1200.0, -3.0, 3.45, 0.0]),
+            (int, "Fr. 1'200.-|Fr. 12.–", [1200, 12]),
             (int, "1.200|007|3,00|１２", [1200, 7, 3, 12]),
             (date, "01/02/2026|31/12/2026|2026-12-31", [first, last, last]),
             (date, "02/01/2026|12/31/2026 11:00 PM", [first, last]),
@@ -198,8 +200,15 @@ class Types(Case):
         self.assertEqual(self.values(column("31.12.26"), types={"amount": date}, warns="row 2 is in 2026"), [("x", date(2026, 12, 31))])
 
     def test_a_total_is_kept_with_a_warning(self) -> None:
-        for label, warns in [("Total", "Row 4 .* looks like a total"), ("", "Row 4"), ("c", "")]:
+        for label, warns in [("Total", "looks like a total .*row 4"), ("", "row 4"), ("c", "")]:
             self.assertEqual(len(self.values(f"name;amount\na;0,1\nb;0,2\n{label};0,3\n", types={"amount": float}, warns=warns)), 3)
+        for rows, warns in [
+            ("a;1|b;2|Sum 2026;3|Printed today;", "row 4"),
+            ("a;1|b;2|Zwischensumme A;3|c;4|Zwischensumme B;4|Gesamt;7", "rows 4, 6 and 7"),
+            ("a;1|Total;9", "row 3"),  # of rows that are hidden
+            ("a;1|Summer sale;5|Total Energies;2", ""),
+        ]:
+            self.values("name;amount\n" + rows.replace("|", "\n"), types={"amount": int}, warns=warns)
 
     def test_what_does_not_fit_is_refused_with_its_row(self) -> None:
         for kind, cells, sentence in [

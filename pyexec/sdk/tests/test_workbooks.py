@@ -98,6 +98,8 @@ class Workbooks(test_sheets.Case):
         zero = HEADINGS + row(2, "a", "><f>2*3</f><v>0</v>")
         self.assertEqual(self.values(book(zero)), [("a", 0)])
         self.refuses(book(zero, extra='<calcPr fullCalcOnLoad="1"/>'), "formula without")
+        partly = book(zero + row(3, "b", "><f>2*3</f><v>6</v>"), extra='<calcPr fullCalcOnLoad="1"/>')
+        self.assertEqual(self.values(partly, warns=r"may not be calculated \(row 2\)"), [("a", 0), ("b", 6)])
 
     def test_merged_cells(self) -> None:
         for rows, merged, wanted in [
