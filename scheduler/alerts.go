@@ -15,7 +15,7 @@ const (
 	AlertFailed      = "failed"       // a run has failed for good, after its retries
 	AlertRecovered   = "recovered"    // a run of a schedule has succeeded after one that failed; of a workflow, if no schedule has started it
 	AlertMissed      = "missed"       // a schedule has started no run at a due time, and makes up for it no more
-	AlertTrigger     = "trigger"      // a trigger cannot look; rules name it as "missed"
+	AlertTrigger     = "trigger"      // a trigger cannot poll; rules name it as "missed"
 	AlertNotStarted  = "not-started"  // a run has not started for a time
 	AlertNotFinished = "not-finished" // a run has not finished for a time
 	AlertQuestion    = "question"     // a question has waited for an answer for a time

@@ -153,18 +153,18 @@ func Lookers(v *state.View, t *state.Trigger) (able []*state.Session, why string
 	case len(able) > 0:
 		return able, "", false
 	case len(leaves) > 0:
-		return nil, "the only nodes that can look " + leaving(leaves), true
+		return nil, "the only nodes that can poll " + leaving(leaves), true
 	}
 	if why = NoSession(v, class); why == "" {
-		why = "the nodes that could look have other code of the module " + t.Module + " than the newest, or an older version of coflux-node"
+		why = "the nodes that could poll have other code of the module " + t.Module + " than the newest, or an older version of coflux-node"
 	}
 	return nil, why, false
 }
 
-// troubledTriggers finds the triggers that cannot look, or whose runs cannot be started.
+// troubledTriggers finds the triggers that cannot poll, or whose runs cannot be started.
 func (w *watcher) troubledTriggers(_ int64, found map[string]AlertEvent) {
 	for t := range w.AllTriggers() {
-		text := "trigger " + t.Name() + " cannot look: " + t.Trouble
+		text := "trigger " + t.Name() + " cannot poll: " + t.Trouble
 		if t.Reason != "" {
 			text = "trigger " + t.Name() + " is paused: " + t.Reason
 		}

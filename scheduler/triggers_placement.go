@@ -17,7 +17,7 @@ const (
 	DirectoryMissing
 )
 
-// seeing returns the candidates that may run an execution. If a trigger has given its run a path,
+// seeing returns the candidates that may run an execution. If a trigger has given its run a file,
 // these are the nodes that see the trigger's directory (../node/DESIGN.md, "Triggers").
 func (p *placer) seeing(among []*candidate, e *state.Execution) []*candidate {
 	if p.soft.Visibility == nil {
@@ -28,14 +28,14 @@ func (p *placer) seeing(among []*candidate, e *state.Execution) []*candidate {
 		return among
 	}
 	t := p.view.Trigger(e.Workspace, run.Module+"/"+run.Target)
-	if t == nil || t.Removed || !t.Source.OnAllNodes() || t.Source.Copy || t.Source.Bare {
+	if t == nil || t.Removed || !t.Source.OnAllNodes() || t.Source.Bare {
 		return among
 	}
 	visibility := func(c *candidate) Visibility { return p.soft.Visibility(t, c.session.ID) }
-	// The workflow itself waits for such a node. A later step may need tags that only the others have.
+	// A workflow with a path waits for such a node. A later step may need tags that only the others have.
 	class := e.Class()
 	required := state.ParseRequires(class.Requires)
-	if first := e.Step == 1 && e.Attempt == 1; !first && !slices.ContainsFunc(p.candidates[e.Workspace], func(c *candidate) bool {
+	if first := e.Step == 1 && e.Attempt == 1 && !t.Source.Copy; !first && !slices.ContainsFunc(p.candidates[e.Workspace], func(c *candidate) bool {
 		return c.soft.Serves[class.Untagged()] && fits(c.session, required) && len(lacks(c.session, class)) == 0 && visibility(c) != DirectoryMissing
 	}) {
 		return among

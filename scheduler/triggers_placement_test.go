@@ -26,6 +26,26 @@ func TestRunsOfATriggerStartInTheOrderFound(t *testing.T) {
 	}
 }
 
+// Its workflow may use File.origin, but does not have to.
+func TestACopyPrefersNodesThatSeeTheOriginal(t *testing.T) {
+	t.Parallel()
+	source := drop
+	source.Copy = true
+	r := newTriggerRig(t, source)
+	r.ready("S1", r.w)
+	r.ready("S2", r.w)
+	sees := map[string]Visibility{"S1": DirectoryMissing, "S2": DirectoryVisible}
+	r.soft.Visibility = func(_ *state.Trigger, session string) Visibility { return sees[session] }
+	r.ok(r.look("L1", 0, true, "a", "b"))
+	delete(r.soft.Sessions, "S2")
+	r.ok(r.look("L2", 0, true, "c"))
+	for i, want := range []string{"S2", "S2", "S1"} {
+		if got := r.execution(r.trigger().Past[i].Run + ":1:1").Session; got != want {
+			t.Errorf("run %d is on %q, want %q", i, got, want)
+		}
+	}
+}
+
 func TestRunsAvoidNodesThatDoNotSeeTheirFiles(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, drop)

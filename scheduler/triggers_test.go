@@ -237,7 +237,7 @@ func TestATriggerInTroubleIsAnAlert(t *testing.T) {
 		r.ok(&LookForAlerts{})
 	}
 	notices := slices.Collect(r.store.View().Notices())
-	if len(notices) != 1 || !strings.Contains(string(notices[0].Content), "trigger m/flow cannot look: the folder is gone") {
+	if len(notices) != 1 || !strings.Contains(string(notices[0].Content), "trigger m/flow cannot poll: the folder is gone") {
 		t.Errorf("%d notices", len(notices))
 	}
 }

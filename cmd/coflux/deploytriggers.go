@@ -59,13 +59,14 @@ func (o *renameOptions) introduce(ctx context.Context, a *app, c *client.Client,
 	}
 	changes := a.reportTriggers(before.Value, after.Value)
 	warnOfExpectations(ctx, a, c, workspace, after.Value)
+	warnOfFollowers(ctx, a, c, workspace, after.Value)
 	return changes, nil
 }
 
 // ask reports whether the triggers that look renamed are to keep their state.
 func (o *renameOptions) ask(a *app, renamed map[string]string, before map[string]client.Trigger) (carryOver bool, err error) {
 	for _, name := range slices.Sorted(maps.Keys(renamed)) {
-		old, effect := before[renamed[name]], "everything that it has processed gets another run"
+		old, effect := before[renamed[name]], "what it has processed can get another run"
 		if old.Source.SkipExisting {
 			effect = "files that have no run yet never get one"
 		} else if old.Source.Kind == "finished" {
@@ -112,11 +113,7 @@ func (a *app) reportTriggers(before, after map[string]client.Trigger) *triggerCh
 			old, existed = before[t.Succeeds]
 		} else if !existed {
 			changes.Added = append(changes.Added, name)
-			earlier := ""
-			if t.Succeeds != "" {
-				earlier = ", with the state of " + t.Succeeds
-			}
-			a.say("trigger added: %s watches %s%s%s", name, t.Watches, earlier, paused)
+			a.say("trigger added: %s watches %s%s", name, t.Watches, paused)
 		}
 		if effect := changeEffect(old.Source, t.Source); existed && effect != "" {
 			changes.Changed = append(changes.Changed, name)
@@ -169,6 +166,26 @@ func warnOfExpectations(ctx context.Context, a *app, c *client.Client, workspace
 			return slices.Contains(alert.On, "missed") && (alert.Workflow == nil || *alert.Workflow == name)
 		}) {
 			a.say("warning: trigger %s has expect=, but no alert on 'missed' covers it, so nobody is notified: see 'coflux alerts add --help'", name)
+		}
+	}
+}
+
+// warnOfFollowers warns of each finished() that names no workflow, as after a rename.
+func warnOfFollowers(ctx context.Context, a *app, c *client.Client, workspace string, triggers map[string]client.Trigger) {
+	followers := slices.DeleteFunc(slices.Sorted(maps.Keys(triggers)), func(name string) bool { return triggers[name].Source.Kind != "finished" })
+	if len(followers) == 0 {
+		return
+	}
+	manifests, err := c.Manifests(ctx, workspace)
+	if err != nil { // 'coflux triggers' reports it, too
+		return
+	}
+	for _, name := range followers {
+		for _, followed := range triggers[name].Source.What {
+			module, target, _ := strings.Cut(followed, "/")
+			if _, exists := manifests.Value[module][target]; !exists {
+				a.say("warning: trigger %s follows %s, which does not exist. If that was renamed, change finished(...) now: runs that end meanwhile are not followed", name, followed)
+			}
 		}
 	}
 }

@@ -124,7 +124,7 @@ func onNode(name string) string {
 	return " on " + name
 }
 
-// triggerOf finds a trigger by the name of its workflow, or else by that of its function.
+// triggerOf finds a trigger by the name of its workflow, or else by its name= or that of its function.
 func (a *app) triggerOf(ctx context.Context, word string) (c *client.Client, workspace, name string, err error) {
 	if c, workspace, err = a.workspace(ctx); err != nil {
 		return nil, "", "", err
@@ -135,7 +135,7 @@ func (a *app) triggerOf(ctx context.Context, word string) (c *client.Client, wor
 	}
 	doc, _ := c.Triggers(ctx, workspace, "") // without an answer, the first error counts
 	maps.DeleteFunc(doc.Value, func(_ string, t client.Trigger) bool {
-		return t.Source.Kind != "function" || t.Source.What[0] != strings.TrimSuffix(word, "()")
+		return t.Source.Name != word && (t.Source.Kind != "function" || t.Source.What[0] != strings.TrimSuffix(word, "()"))
 	})
 	if names := slices.Collect(maps.Keys(doc.Value)); len(names) == 1 {
 		return c, workspace, names[0], nil

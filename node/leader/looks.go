@@ -77,7 +77,7 @@ func (k *looks) tick() {
 	defer k.mu.Unlock()
 	for id, a := range k.open {
 		if k.l.Agents.Conn(a.session.ID) != a.conn {
-			k.answeredLocked(&wire.Looked{ID: id, Outdated: true, Error: "the node that looked is out of contact"})
+			k.answeredLocked(&wire.Looked{ID: id, Outdated: true, Error: "the polling node is out of contact"})
 		}
 	}
 	for key, w := range k.of {
@@ -173,7 +173,7 @@ func (k *looks) chooseLocked(view *state.View, t *state.Trigger, w *watch) (a *a
 	}
 	able = slices.DeleteFunc(able, func(s *state.Session) bool { return k.l.Agents.Conn(s.ID) == nil })
 	if len(able) == 0 {
-		return nil, "the nodes that can look are out of contact", k.l.Awake()-k.l.Agents.started < HelloTimeout
+		return nil, "the nodes that can poll are out of contact", k.l.Awake()-k.l.Agents.started < HelloTimeout
 	}
 	if !k.surveyedLocked(view, t) {
 		return nil, "", false
@@ -270,7 +270,7 @@ func (k *looks) concludeLocked(t *state.Trigger, w *watch, said *wire.Looked, no
 			trouble = "on " + node + ": " + trouble
 		}
 		if trouble != "" {
-			k.l.Log.Warn("a trigger cannot look", "trigger", t.Name(), "reason", trouble)
+			k.l.Log.Warn("a trigger cannot poll", "trigger", t.Name(), "reason", trouble)
 		}
 		_ = k.l.Enqueue(&scheduler.NoteTrouble{Workspace: t.Workspace, Name: t.Name(), Trouble: trouble}, false, func(scheduler.Reply, error) {}) // or the next look does
 	}

@@ -70,6 +70,9 @@ func (k *looks) visibility(t *state.Trigger, session string) scheduler.Visibilit
 	if v.of[session] == scheduler.VisibilityUnknown {
 		v.wanted[session] = true
 	}
+	if t.Source.Copy && v.failed[session] { // copies are meant for nodes that do not have the directory
+		return scheduler.DirectoryVisible
+	}
 	return v.of[session]
 }
 

@@ -172,7 +172,7 @@ func TestMovingAFileBelowThePatternDoesNotLoop(t *testing.T) {
 	w.wantNote("moved to a subfolder after their run: /Archive/2026/1-a")
 	w.play(poll(3, "done/b", at(0, "done/b", "2")), poll(4, "in/alt/a", movedTo("in/alt/a", a)), poll(5, "", movedTo("in/alt/a", a)))
 	w.wantNote("started another run for moved or copied files")
-	w.play(poll(6, "", movedTo("in/alt/alt/a", a)), poll(7, "2026/12/12/a", movedTo("2026/12/12/a", a)))
+	w.play(poll(6, "", movedTo("in/alt/alt/a", a)), poll(7, "2026/12/12/a", movedTo("2026/12/12/a", a)), poll(8, "", at(8, "done/copy", "1")))
 
 	object := func(second int64, key string) File {
 		f := at(second, key, "1")

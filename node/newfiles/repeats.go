@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 	"unicode"
-
-	"github.com/coflux-mesh/coflux/node/s3"
 )
 
 // outputDirectories are the usual names of the directories to which workflows move their input.
@@ -110,7 +108,7 @@ func (p *Poll) isRepeat(f File, h history) bool {
 	case known && r.latest == r.processed:
 	case p.source.ByContent && h.contents[r.latest]:
 		r.remark = remarkDuplicate
-	case !known && inOutputDirectory(f) && (h.moved(r) || s3.Is(f.Path) && r.latest.known() && h.contents[r.latest]): // S3 gives a moved object a new time
+	case !known && inOutputDirectory(f) && (h.moved(r) || f.Size > 0 && r.latest.known() && h.contents[r.latest]): // a copy, and a move in S3, has a new time
 		r.remark = remarkMoved
 	case p.source.ByContent && p.pending[r.latest]:
 		return true // the next poll knows whether the other file has got its run

@@ -20,7 +20,7 @@ func (m *mesh) watching() (code, drop string) {
 	return fmt.Sprintf(`import os
 from dataclasses import dataclass
 from pathlib import Path
-from coflux import File, new_files, task, workflow
+from coflux import File, finished, new_files, task, workflow
 
 DROP = %q
 
@@ -169,6 +169,10 @@ func TestRenamingATrigger(t *testing.T) {
 @workflow(on=new_files(%s, rest=0, every=1))
 def %s(path: Path):
     note("booked", %[3]q, path.name)
+
+@workflow(on=finished("a"))
+def after():
+    pass
 `, code, arguments, function), 0o600))
 		return n.cli(append([]string{"deploy", project, "--name", "books"}, flags...)...)
 	}
@@ -178,7 +182,7 @@ def %s(path: Path):
 	m.findWorkspace()
 	m.seen("booked", "a 1.csv")
 
-	says(deploy("b", csv, "--carry-over"), "trigger renamed: books/a to books/b")
+	says(deploy("b", csv, "--carry-over"), "trigger renamed: books/a to books/b", "books/after follows books/a, which does not exist")
 	m.drop("2.csv", "")
 	m.seen("booked", "a 1.csv", "b 2.csv")
 	says(n.cli("rollback", "books"), "trigger renamed: books/b to books/a")
@@ -186,7 +190,7 @@ def %s(path: Path):
 	says(deploy("a", csv+`, DROP + "/*.CSV", name="books", expect="0 8 * * *"`), "trigger changed: books/a", "also old ones", "no alert on 'missed'")
 	m.seen("booked", "a 1.csv", "b 2.csv", "a 3.CSV")
 
-	n.cli("triggers", "pause", "a")
+	n.cli("triggers", "pause", "books") // its name=
 	says(deploy("c", csv+`, name="books"`), "trigger renamed: books/a to books/c, with its state (paused)")
 	says(deploy("d", `DROP + "/1.csv", DROP + "/0*"`), "warning: the trigger books/d looks like books/c", "no longer paused", "trigger removed: books/c")
 	m.seen("booked", "a 1.csv", "b 2.csv", "a 3.CSV", "d 1.csv")
