@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/audit"
+	"github.com/coflux-mesh/coflux/node/api/audit"
 )
 
 // auditPatience is how long an answer waits for nodes that hang.

@@ -16,9 +16,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/blob"
-	"github.com/coflux-mesh/coflux/node/clock"
-	"github.com/coflux-mesh/coflux/node/s3/s3test"
+	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	"github.com/oklog/ulid/v2"

@@ -9,9 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/docs"
-	"github.com/coflux-mesh/coflux/node/monitor"
-	"github.com/coflux-mesh/coflux/node/recovery"
-	"github.com/coflux-mesh/coflux/node/streams"
+	"github.com/coflux-mesh/coflux/node/mesh/recovery"
+	"github.com/coflux-mesh/coflux/node/storage/streams"
+	"github.com/coflux-mesh/coflux/node/telemetry/prom"
 	"github.com/coflux-mesh/coflux/node/ui"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/node/worker"
@@ -61,7 +61,7 @@ func newAPI(n *Node) *api.Server {
 		Authority:      n.keys.Authority,
 		AllowedOrigins: n.cfg.AllowOrigins,
 		Page:           pages(),
-		Prometheus:     monitor.Handler(n.log.Named("prometheus"), n.executions, n.figures(), n.trace.Commits),
+		Prometheus:     prom.Handler(n.log.Named("prometheus"), n.executions, n.figures(), n.trace.Commits),
 	})
 }
 

@@ -13,11 +13,11 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/node/api"
-	"github.com/coflux-mesh/coflux/node/keys"
+	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/leader"
-	"github.com/coflux-mesh/coflux/node/members"
-	"github.com/coflux-mesh/coflux/node/modules"
-	"github.com/coflux-mesh/coflux/node/s3"
+	"github.com/coflux-mesh/coflux/node/mesh/keys"
+	"github.com/coflux-mesh/coflux/node/mesh/members"
+	"github.com/coflux-mesh/coflux/node/storage/s3"
 	"github.com/dustin/go-humanize"
 	"github.com/hashicorp/go-hclog"
 )

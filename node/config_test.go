@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/members"
+	"github.com/coflux-mesh/coflux/node/mesh/members"
 )
 
 func TestConfigSaysWhatIsWrong(t *testing.T) {

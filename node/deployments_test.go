@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/bundle"
+	"github.com/coflux-mesh/coflux/node/code/bundle"
 )
 
 // deployVersion deploys a module shop whose helper says the version, through a node.

@@ -4,13 +4,13 @@ import (
 	"context"
 
 	"github.com/coflux-mesh/coflux/consensus"
-	"github.com/coflux-mesh/coflux/node/gossip"
-	"github.com/coflux-mesh/coflux/node/members"
+	"github.com/coflux-mesh/coflux/node/mesh/gossip"
+	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// figure is one that Prometheus reads, besides those that node/monitor has. Its help says whether it is about this node or about the
+// figure is one that Prometheus reads, besides those that node/telemetry/prom has. Its help says whether it is about this node or about the
 // whole mesh; only names of the former begin with coflux_node_.
 type figure struct {
 	name, help string

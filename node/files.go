@@ -4,16 +4,16 @@ import (
 	"context"
 	"path/filepath"
 
-	"github.com/coflux-mesh/coflux/node/archive"
-	"github.com/coflux-mesh/coflux/node/audit"
-	"github.com/coflux-mesh/coflux/node/blob"
-	"github.com/coflux-mesh/coflux/node/blobcare"
-	"github.com/coflux-mesh/coflux/node/disk"
-	"github.com/coflux-mesh/coflux/node/journal"
-	"github.com/coflux-mesh/coflux/node/logs"
-	"github.com/coflux-mesh/coflux/node/machine"
-	"github.com/coflux-mesh/coflux/node/members"
-	"github.com/coflux-mesh/coflux/node/peers"
+	"github.com/coflux-mesh/coflux/node/api/audit"
+	"github.com/coflux-mesh/coflux/node/mesh/members"
+	"github.com/coflux-mesh/coflux/node/mesh/peers"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/storage/blob/maintenance"
+	"github.com/coflux-mesh/coflux/node/storage/disk"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+	"github.com/coflux-mesh/coflux/node/telemetry/logs"
+	"github.com/coflux-mesh/coflux/node/telemetry/machine"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -30,8 +30,8 @@ type files struct {
 	logs, metrics *logs.Journals
 	local         *blob.Local
 	blobs         meshBlobs
-	buckets       *blobcare.Buckets // nil for none
-	blobJobs      *blobcare.Jobs
+	buckets       *maintenance.Buckets // nil for none
+	blobJobs      *maintenance.Jobs
 	archive       *archive.Reader
 }
 
@@ -74,7 +74,7 @@ func (n *Node) openFiles() error {
 		Log:     n.log,
 		Leaving: n.members.Leaving,
 	}
-	if n.buckets = blobcare.NewBuckets(n.cfg.BlobStores, n.cfg.BlobArchive, n.host.ClusterID); n.buckets != nil {
+	if n.buckets = maintenance.NewBuckets(n.cfg.BlobStores, n.cfg.BlobArchive, n.host.ClusterID); n.buckets != nil {
 		cfg.Beyond = n.buckets
 	}
 	n.blobs.Mesh = blob.NewMesh(cfg)
@@ -126,7 +126,7 @@ func (b meshBlobs) Hold(ctx context.Context, keys []string) error {
 
 // openBlobJobs makes the jobs that keep blobs healthy.
 func (n *Node) openBlobJobs() {
-	n.blobJobs = blobcare.New(blobcare.Config{
+	n.blobJobs = maintenance.New(maintenance.Config{
 		Node:        n.members.Self,
 		Local:       n.local,
 		Mesh:        n.blobs.Mesh,

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/keys"
+	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/node/testkit"
 
 	"github.com/hashicorp/go-hclog"

@@ -9,11 +9,11 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/journal"
-	"github.com/coflux-mesh/coflux/node/keys"
-	"github.com/coflux-mesh/coflux/node/members"
-	"github.com/coflux-mesh/coflux/node/monitor"
-	"github.com/coflux-mesh/coflux/node/trace"
+	"github.com/coflux-mesh/coflux/node/mesh/keys"
+	"github.com/coflux-mesh/coflux/node/mesh/members"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+	"github.com/coflux-mesh/coflux/node/telemetry/prom"
+	"github.com/coflux-mesh/coflux/node/telemetry/trace"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 	"github.com/hashicorp/go-hclog"
 )
@@ -54,7 +54,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 	}
 	timezones.Refresh()
 	n := &Node{cfg: cfg, log: logger, store: state.New(), trace: trace.New(cfg.Name), fatal: make(chan error, 1), ended: make(chan struct{})}
-	n.executions = monitor.NewExecutions(n.store)
+	n.executions = prom.NewExecutions(n.store)
 	n.life, n.stop = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/brief"
-	"github.com/coflux-mesh/coflux/node/journal"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -72,7 +72,7 @@ func callText(v *state.View, e *state.Execution) string {
 	for i := range step.Arguments {
 		text := "…"
 		if e.Module != "coflux.shell" {
-			text = brief.Scalar(&step.Arguments[i])
+			text = preview.Scalar(&step.Arguments[i])
 		}
 		arguments = append(arguments, text)
 	}

@@ -10,9 +10,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/node/api"
-	"github.com/coflux-mesh/coflux/node/members"
-	"github.com/coflux-mesh/coflux/node/monitor"
-	"github.com/coflux-mesh/coflux/node/peers"
+	"github.com/coflux-mesh/coflux/node/mesh/members"
+	"github.com/coflux-mesh/coflux/node/mesh/peers"
+	"github.com/coflux-mesh/coflux/node/telemetry/prom"
 )
 
 // ports are the ports of a node, except for that of gossip, which opens its own.
@@ -20,7 +20,7 @@ type ports struct {
 	peerLn, httpLn net.Listener
 	rpc, http      *http.Server
 	api            *api.Server
-	executions     *monitor.Executions // for Prometheus
+	executions     *prom.Executions // for Prometheus
 }
 
 // listen binds the peer and the HTTP port; gossip binds its own when it starts.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/agent"
-	"github.com/coflux-mesh/coflux/node/clock"
-	"github.com/coflux-mesh/coflux/node/modules"
+	"github.com/coflux-mesh/coflux/node/code/modules"
+	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"

@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/node/api"
-	"github.com/coflux-mesh/coflux/node/audit"
-	"github.com/coflux-mesh/coflux/node/peers"
+	"github.com/coflux-mesh/coflux/node/api/audit"
+	"github.com/coflux-mesh/coflux/node/mesh/peers"
 )
 
 // The paths that a node serves to the others on the peer port, beside those of the packages below.

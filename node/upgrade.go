@@ -12,8 +12,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/keys"
-	"github.com/coflux-mesh/coflux/node/modules"
+	"github.com/coflux-mesh/coflux/node/code/modules"
+	"github.com/coflux-mesh/coflux/node/mesh/keys"
 )
 
 // Upgrade says what happens when this version of the program opens the data of a node.

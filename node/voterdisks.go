@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/coflux-mesh/coflux/node/leader"
-	"github.com/coflux-mesh/coflux/node/members"
+	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 

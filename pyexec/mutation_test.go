@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node/planted"
+	"github.com/coflux-mesh/coflux/node/testkit/mutation"
 )
 
 // TestNoticesMutations shows that the tests can fail.
@@ -20,14 +20,14 @@ func TestMutationsCompile(t *testing.T) {
 	mutationSuite.CheckTypes(t)
 }
 
-var mutationSuite = planted.Suite{
+var mutationSuite = mutation.Suite{
 	Packages: []string{"./pyexec", "./pyexec/supervisor"},
 	Env:      []string{"COFLUX_SLOW=1"}, // some bugs are only caught by the slow cases of a test
 	Bugs:     mutations,
 }
 
 // mutations are the planted bugs, by the tests that are named.
-var mutations = []planted.Bug{
+var mutations = []mutation.Bug{
 	{"a refusal after the last request is lost", "EveryEnd", "pyexec/sdk/coflux/_execute.py", "        context.settle()\n", ""},
 	{"errors are retried whatever the filter says", "EveryEnd", "pyexec/sdk/coflux/_execute.py", "    if retryable is not None:\n", "    if False:\n"},
 	{"files of a result go with the process", "FilesOfValues", "pyexec/executor.go", "held := e.held\n", "held := 0\n"},

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/usertext"
+	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
 // app is what a command runs with: its streams, its surroundings and the resolved global settings.
@@ -47,7 +47,7 @@ func (a *app) input() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return usertext.Clean(raw)
+	return decode.Clean(raw)
 }
 
 func (a *app) json() bool { return a.opts.output == "json" }

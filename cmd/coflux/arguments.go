@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/schema"
+	"github.com/coflux-mesh/coflux/node/value/schema"
 )
 
 // typedText is the JSON text of a value as it is typed on a command line.

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/backup"
+	"github.com/coflux-mesh/coflux/node/storage/backup"
 )
 
 const backupSaveHelp = `The backup has the state of the mesh, with the values, files and archived runs that belong to it. It has no log lines and no metrics.

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
-	"github.com/coflux-mesh/coflux/node/recovery"
+	"github.com/coflux-mesh/coflux/node/mesh/recovery"
 )
 
 // saveOffline saves what the data directory of a stopped node holds.

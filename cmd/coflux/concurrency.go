@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/similar"
+	"github.com/coflux-mesh/coflux/node/text/suggest"
 	"github.com/spf13/pflag"
 )
 
@@ -132,7 +132,7 @@ func (a *app) warnUnneeded(ctx context.Context, c *client.Client, workspace, nam
 	meant, least := "", 3 // letters that differ
 	for _, known := range slices.Sorted(maps.Keys(doc.Value)) {
 		begin, _, perCall := strings.Cut(known, "{")
-		differs := similar.Distance(name, known)
+		differs := suggest.Distance(name, known)
 		switch {
 		case len(doc.Value[known].Declared) == 0:
 		case known == name || perCall && strings.HasPrefix(name, begin):

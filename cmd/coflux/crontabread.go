@@ -8,7 +8,7 @@ import (
 	"regexp"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/crontab"
-	"github.com/coflux-mesh/coflux/node/usertext"
+	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
 // tab is a crontab to import.
@@ -58,7 +58,7 @@ func (o *importOptions) readFile(a *app, file string) (t tab, err error) {
 	if file == "-" {
 		text, err = a.input()
 	} else {
-		text, err = usertext.File(file)
+		text, err = decode.File(file)
 	}
 	if err != nil {
 		return t, fmt.Errorf("the crontab was not read: %w", err)

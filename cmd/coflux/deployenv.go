@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/environment"
+	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
 // packages is the environment of a project, for its deployment and for people.

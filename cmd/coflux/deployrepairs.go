@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/bundle"
+	"github.com/coflux-mesh/coflux/node/code/bundle"
 )
 
 // checkRepairs warns if deploying a project would undo what 'coflux fix --done' has changed. On a

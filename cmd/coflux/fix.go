@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/bundle"
+	"github.com/coflux-mesh/coflux/node/code/bundle"
 )
 
 const fixHelp = `

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/brief"
-	"github.com/coflux-mesh/coflux/node/render"
+	"github.com/coflux-mesh/coflux/node/value/preview"
+	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
 // foldFrom is how many equal steps under one parent become one line. The page does the same.
@@ -132,7 +132,7 @@ func callText(s *client.Step) string {
 		if v.Type != "blob" {
 			r := &render.Renderer{References: v.References, Brief: true}
 			if rendered, err := r.Render(v.Data); err == nil {
-				text = brief.Middle(oneLine(rendered), argumentWidth)
+				text = preview.Middle(oneLine(rendered), argumentWidth)
 			}
 		}
 		texts = append(texts, text)

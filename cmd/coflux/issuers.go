@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/usertext"
+	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
 const issuersHelp = `Gives people and programs access who are known to an OpenID provider, such as Keycloak, Entra ID, Google or GitLab. URL is how the provider
@@ -56,14 +56,14 @@ func (o *issuersAddOptions) run(ctx context.Context, a *app, args []string) erro
 		return &hintError{errors.New("say what the users of the provider may do"), "for example --grant 'admin if email=you@example.com', or --grant read for all of them"}
 	}
 	if o.secretFile != "" {
-		text, err := usertext.File(o.secretFile)
+		text, err := decode.File(o.secretFile)
 		if err != nil {
 			return fmt.Errorf("--client-secret-file: %w", err)
 		}
 		q.ClientSecret = strings.TrimSpace(text)
 	}
 	if o.keyset != "" {
-		text, err := usertext.File(o.keyset)
+		text, err := decode.File(o.keyset)
 		if err != nil {
 			return fmt.Errorf("--keys: %w", err)
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/visible"
+	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
 const (
@@ -23,10 +23,10 @@ const (
 
 // look tells whether there are colours, and how text is shown.
 func (o *logsOptions) look(a *app) (colour bool, text func(string) string, err error) {
-	plain := func(s string) string { return printable(visible.Plain(s)) }
+	plain := func(s string) string { return printable(escape.Plain(s)) }
 	switch {
 	case o.colour == "always", o.colour == "" && a.styled():
-		return true, visible.Coloured, nil
+		return true, escape.Coloured, nil
 	case o.colour == "never", o.colour == "" && a.stdoutTTY:
 		return false, plain, nil
 	case o.colour == "":

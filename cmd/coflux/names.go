@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/similar"
+	"github.com/coflux-mesh/coflux/node/text/suggest"
 )
 
 // didYouMean refuses a name that does not exist. The hint has the known name that is most like it, and says where to find all.
@@ -29,7 +29,7 @@ func notFound(message string) error {
 
 // nearest is the known name that was probably meant, "" if there is none. Of MODULE/NAME, people may have typed the name alone.
 func nearest(name string, known []string) string {
-	if meant := similar.Closest(name, known); meant != "" {
+	if meant := suggest.Closest(name, known); meant != "" {
 		return meant
 	}
 	ends := map[string]string{}
@@ -39,7 +39,7 @@ func nearest(name string, known []string) string {
 	if meant, same := ends[name]; same {
 		return meant
 	}
-	return ends[similar.Closest(name, slices.Sorted(maps.Keys(ends)))]
+	return ends[suggest.Closest(name, slices.Sorted(maps.Keys(ends)))]
 }
 
 // explain adds to the refusal of a name that does not exist which one was probably meant. The usage of the command says of what kind it is.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/environment"
+	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
 // TestVersionsThatDiffer are mentioned; a program that only gossips, and holds no state, is not.

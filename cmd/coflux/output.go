@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/visible"
+	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
 // output collects what a run logs and prints, until it is taken to be shown.
@@ -124,7 +124,7 @@ func (l outputLine) coloured(doc *client.Run) line {
 	out := l.line(doc)
 	last := out[len(out)-1]
 	out = out[:len(out)-1]
-	for _, p := range visible.Parts(last.text) {
+	for _, p := range escape.Parts(last.text) {
 		out = append(out, span{cmp.Or(p.Style, last.style), p.Text})
 	}
 	return out

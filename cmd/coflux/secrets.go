@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
-	"github.com/coflux-mesh/coflux/node/usertext"
+	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
 const secretsSetHelp = `Gives a secret of the workspace a value. It is read from stdin, or from a file with --file, and never from an argument,
@@ -74,7 +74,7 @@ func (o *secretsSetOptions) value(ctx context.Context, a *app, name string) (str
 	if err != nil {
 		return "", fmt.Errorf("the value was not read: %w", err)
 	}
-	value, err := usertext.Clean(text)
+	value, err := decode.Clean(text)
 	if err == nil && !utf8.ValidString(value) {
 		err = errors.New("it is not in UTF-8, as environment variables are: encode it, for example with base64")
 	}

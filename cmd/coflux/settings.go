@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/node/similar"
-	"github.com/coflux-mesh/coflux/node/usertext"
+	"github.com/coflux-mesh/coflux/node/text/decode"
+	"github.com/coflux-mesh/coflux/node/text/suggest"
 )
 
 // globalOptions are the flags that every command has, and the settings made of them.
@@ -72,7 +72,7 @@ func (e settingsError) Unwrap() error { return e.error }
 
 // readSettings reads a configuration file. Only one that was asked for has to be there.
 func readSettings(name string, asked bool) (s fileSettings, err error) {
-	text, err := usertext.File(name)
+	text, err := decode.File(name)
 	if errors.Is(err, fs.ErrNotExist) && !asked {
 		return s, nil
 	}
@@ -92,7 +92,7 @@ func readSettings(name string, asked bool) (s fileSettings, err error) {
 			known = map[string][]string{"worker": workerKeys, "blobs": blobsKeys}[key[0]]
 		}
 		unknown := fmt.Errorf("the configuration file %s has the unknown key %s", name, key)
-		if meant := similar.Closest(strings.ToLower(key[len(key)-1]), known); meant != "" {
+		if meant := suggest.Closest(strings.ToLower(key[len(key)-1]), known); meant != "" {
 			return s, settingsError{&hintError{unknown, "did you mean " + meant + "?"}}
 		}
 		return s, settingsError{&hintError{unknown, "the keys are " + strings.Join(settingKeys, ", ")}}
@@ -162,7 +162,7 @@ func (a *app) resolve(flags *pflag.FlagSet) error {
 // getenv is the value of a variable, empty if it is not set.
 func (a *app) getenv(name string) string {
 	v, _ := a.env(name)
-	return usertext.Value(v)
+	return decode.Value(v)
 }
 
 // first gives the first list that is not empty.
@@ -188,7 +188,7 @@ func (a *app) listenv(name string) (list []string) {
 // lookupEnv treats an empty variable as absent, but for the workspace, whose emptiness is an error.
 func (a *app) lookupEnv(name string) (string, bool) {
 	v, set := a.env(name)
-	v = usertext.Value(v)
+	v = decode.Value(v)
 	return v, v != "" || set && name == "COFLUX_WORKSPACE"
 }
 

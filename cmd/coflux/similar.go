@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/coflux-mesh/coflux/node/similar"
+	"github.com/coflux-mesh/coflux/node/text/suggest"
 )
 
 // otherWords are those by which other programs call what a command does.
@@ -35,7 +35,7 @@ func similarCommand(words []string) string {
 	for _, c := range commands() {
 		rest, inside := strings.CutPrefix(c.name, group)
 		known, _, _ := strings.Cut(rest, " ")
-		if differs := similar.Distance(word, known); inside && !c.hidden && differs < min(least, len(word)) {
+		if differs := suggest.Distance(word, known); inside && !c.hidden && differs < min(least, len(word)) {
 			best, least = group+known, differs
 		}
 	}

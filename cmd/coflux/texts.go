@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"github.com/coflux-mesh/coflux/node/visible"
+	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
 func count(n int, noun string) string {
@@ -27,4 +27,4 @@ func sizeText(n float64) string {
 }
 
 // printable is for what a run printed, which must not steer the terminal.
-func printable(s string) string { return visible.Text(s) }
+func printable(s string) string { return escape.Text(s) }

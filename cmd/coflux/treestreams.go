@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/render"
+	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
 const (

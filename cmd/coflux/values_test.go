@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/render"
+	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
 func decodeJSON(text string, v any) error { return json.Unmarshal([]byte(text), v) }

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/usertext"
-	"github.com/coflux-mesh/coflux/node/webhook"
+	"github.com/coflux-mesh/coflux/node/api/webhook"
+	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/spf13/pflag"
 )
 
@@ -49,7 +49,7 @@ func (o *secretOptions) addTo(a *app, fields map[string]any) (err error) {
 	default:
 		var data []byte
 		if data, err = os.ReadFile(o.file); err == nil {
-			text, err = usertext.Clean(data)
+			text, err = decode.Clean(data)
 		}
 	}
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/modules"
+	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/worker"
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/pflag"

@@ -14,7 +14,7 @@ type Alert struct {
 	On []string `codec:"o"`
 	// After is how long something has to last, milliseconds; 0 = as usual for its kind.
 	After int64 `codec:"a,omitempty"`
-	// To says where notices go: an address of package node/notify, encrypted.
+	// To says where notices go: an address of package node/telemetry/notify, encrypted.
 	To        []byte `codec:"t"`
 	CreatedAt int64  `codec:"c"`
 	// Calls is the workflow (module/target) that is run instead, if the rule comes from on_failure in the code of a module.

@@ -14,7 +14,7 @@ type Asset struct {
 	// Count is the number of its files, Size what they have together, bytes.
 	Count int   `codec:"c"`
 	Size  int64 `codec:"s"`
-	// BlobKey of the list of its files (node/asset).
+	// BlobKey of the list of its files (node/storage/asset).
 	BlobKey string `codec:"b"`
 	// Entry is the one file of an asset that has no other.
 	Entry *AssetEntry `codec:"e,omitempty"`

@@ -14,7 +14,7 @@ type Pack struct {
 	rowCommon
 	ID        string `codec:"id"`
 	Workspace string `codec:"w"`
-	// BlobKey and Size of the file (node/archive has its format); no key when all its runs were removed.
+	// BlobKey and Size of the file (node/storage/archive has its format); no key when all its runs were removed.
 	BlobKey string `codec:"k,omitempty"`
 	Size    int64  `codec:"s,omitempty"`
 	// First and Last are when the oldest and the newest of its runs were created, log time in milliseconds.

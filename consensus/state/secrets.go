@@ -8,7 +8,7 @@ type Secret struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Name      string `codec:"n"`
-	// Sealed is the encrypted value. The key is in neither the state nor its backups (node/vault).
+	// Sealed is the encrypted value. The key is in neither the state nor its backups (node/secret/vault).
 	Sealed []byte `codec:"v"`
 	// SetAt is log time, milliseconds, SetBy the name of the caller, "" if it had none.
 	SetAt int64  `codec:"t"`

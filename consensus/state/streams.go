@@ -80,7 +80,7 @@ type Chunk struct {
 	Stream string `codec:"s"`
 	// First is the number of the first item; those of a stream are numbered from 0 without gaps.
 	First int64 `codec:"f"`
-	// Items are empty where a blob has them (node/archive). Count is how many it has then.
+	// Items are empty where a blob has them (node/storage/archive). Count is how many it has then.
 	Items   []Value `codec:"i,omitempty"`
 	Count   int64   `codec:"n,omitempty"`
 	BlobKey string  `codec:"k,omitempty"`

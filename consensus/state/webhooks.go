@@ -10,7 +10,7 @@ type Webhook struct {
 	// ID is the random part of its address.
 	ID    string       `codec:"id"`
 	Terms WebhookTerms `codec:"te"`
-	// Sealed is the encrypted secret (node/vault). A hash would not do, because signatures are checked with it.
+	// Sealed is the encrypted secret (node/secret/vault). A hash would not do, because signatures are checked with it.
 	Sealed []byte `codec:"v"`
 	// SetAt is when it got that secret, and SetBy from whom. All times are log time, milliseconds.
 	SetAt int64  `codec:"t"`

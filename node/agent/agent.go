@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/contain"
-	"github.com/coflux-mesh/coflux/node/journal"
-	"github.com/coflux-mesh/coflux/node/recent"
-	"github.com/coflux-mesh/coflux/node/trace"
-	"github.com/coflux-mesh/coflux/node/vault"
+	"github.com/coflux-mesh/coflux/node/internal/dedupe"
+	"github.com/coflux-mesh/coflux/node/internal/panics"
+	"github.com/coflux-mesh/coflux/node/secret/vault"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+	"github.com/coflux-mesh/coflux/node/telemetry/trace"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -107,7 +107,7 @@ type Agent struct {
 	// known are the executions that ended here lately. An assignment that comes late or twice must not start them again. It may forget the oldest,
 	// because an execution is added only once its result is committed. A leader of the same or a later term has applied that and does not assign it
 	// again, and leaders of earlier terms are refused.
-	known     *recent.IDs
+	known     *dedupe.IDs
 	endedAway []string // ended while there was no connection
 	idle      chan struct{}
 	busy      chan struct{} // capacity 1; something was added to executions or asks
@@ -126,7 +126,7 @@ type runCache struct {
 }
 
 func New(cfg Config) *Agent {
-	a := &Agent{Config: cfg, known: recent.New(), busy: make(chan struct{}, 1), gone: make(chan struct{}), resumed: make(chan struct{}), offered: make(chan struct{})}
+	a := &Agent{Config: cfg, known: dedupe.New(), busy: make(chan struct{}, 1), gone: make(chan struct{}), resumed: make(chan struct{}), offered: make(chan struct{})}
 	if cfg.Streams == nil {
 		a.attached = &workerStreams{a: a, asked: map[uint64]*streamQuestion{}}
 		a.Streams = a.attached
@@ -295,7 +295,7 @@ func (a *Agent) converse(ctx context.Context) error {
 				a.parted(s)
 				return a.fenced(ctx, f.Fenced.Reason)
 			}
-			if err := contain.Call(a.Log, "a frame of the leader", func() { a.frame(f) }); err != nil {
+			if err := panics.Call(a.Log, "a frame of the leader", func() { a.frame(f) }); err != nil {
 				return err // the next connection begins with what both sides hold
 			}
 		}

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/brief"
-	"github.com/coflux-mesh/coflux/node/contain"
-	"github.com/coflux-mesh/coflux/node/mask"
+	"github.com/coflux-mesh/coflux/node/internal/panics"
+	"github.com/coflux-mesh/coflux/node/secret/mask"
+	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -97,7 +97,7 @@ func (a *Agent) assigned(w *wire.Assign) {
 	a.mu.Unlock()
 	a.Trace.At(e.id, "assign_received")
 	a.wg.Go(func() {
-		if err := contain.Call(a.Log, "the start of execution "+e.id, e.start); err != nil {
+		if err := panics.Call(a.Log, "the start of execution "+e.id, e.start); err != nil {
 			e.fail(bugMessage + err.Error())
 		}
 	})
@@ -109,7 +109,7 @@ const bugMessage = "the node could not do what this needs, which is a bug: "
 // do queues a request of the process. If it meets a bug of the node, only this execution fails.
 func (e *execution) do(f func()) {
 	e.effects.do(func() {
-		if err := contain.Call(e.a.Log, "execution "+e.id, f); err != nil {
+		if err := panics.Call(e.a.Log, "execution "+e.id, f); err != nil {
 			e.report(state.Result{Type: state.ResultError, Error: &state.Error{Type: pyexec.TypeInternal, Message: bugMessage + err.Error()}})
 			e.a.Runner.Kill(e.id)
 		}
@@ -303,7 +303,7 @@ func (e *execution) where() string {
 	}
 	call := e.assign.Target
 	if e.assign.Items == 0 {
-		call = e.mask.Load().Text(brief.Call(call, e.assign.Arguments))
+		call = e.mask.Load().Text(preview.Call(call, e.assign.Arguments))
 	}
 	return fmt.Sprintf("%s, %s, on node %s", call, place, e.a.Open.NodeName)
 }

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/asset"
-	"github.com/coflux-mesh/coflux/node/blob"
+	"github.com/coflux-mesh/coflux/node/storage/asset"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
 )

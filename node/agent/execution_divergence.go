@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/brief"
+	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -211,14 +211,14 @@ func (e *execution) readCalls(step int) *scheduler.Calls {
 // describeDivergence shows two calls side by side.
 func (e *execution) describeDivergence(before, now scheduler.Call) string {
 	text := fmt.Sprintf("%s is not deterministic: when it ran again, it made a new call in place of an earlier one.\n  before: %s\n  now:    %s\n",
-		e.assign.Target, brief.Call(before.Target, before.Arguments), brief.Call(now.Target, now.Arguments))
+		e.assign.Target, preview.Call(before.Target, before.Arguments), preview.Call(now.Target, now.Arguments))
 	if before.Target == now.Target {
 		key := func(v state.Value) string {
 			return cmp.Or(v.Canonical, scheduler.CallKey(&scheduler.SubmitStep{Arguments: []state.Value{v}}))
 		}
 		for i := range min(len(before.Arguments), len(now.Arguments)) {
 			if key(before.Arguments[i]) != key(now.Arguments[i]) {
-				text += fmt.Sprintf("Argument %d differs: it was %s, and is now %s.\n", i+1, brief.Arguments(before.Arguments[i:i+1]), brief.Arguments(now.Arguments[i:i+1]))
+				text += fmt.Sprintf("Argument %d differs: it was %s, and is now %s.\n", i+1, preview.Arguments(before.Arguments[i:i+1]), preview.Arguments(now.Arguments[i:i+1]))
 				break
 			}
 		}

@@ -3,7 +3,7 @@ package agent
 import (
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node/mask"
+	"github.com/coflux-mesh/coflux/node/secret/mask"
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 

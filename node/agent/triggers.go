@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/contain"
+	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -59,7 +59,7 @@ func (a *Agent) look(ask *wire.Look) {
 			}
 		}()
 		var err error
-		if bug := contain.Call(a.Log, "a look of trigger "+ask.Module+"/"+ask.Target, func() { err = l.run(session) }); bug != nil {
+		if bug := panics.Call(a.Log, "a look of trigger "+ask.Module+"/"+ask.Target, func() { err = l.run(session) }); bug != nil {
 			err = errors.New(bugMessage + bug.Error())
 		}
 		l.mu.Lock()

@@ -12,9 +12,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/asset"
-	"github.com/coflux-mesh/coflux/node/newfiles"
-	"github.com/coflux-mesh/coflux/node/s3"
+	"github.com/coflux-mesh/coflux/node/storage/asset"
+	"github.com/coflux-mesh/coflux/node/storage/filescan"
+	"github.com/coflux-mesh/coflux/node/storage/s3"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"golang.org/x/sync/errgroup"
 )
@@ -28,24 +28,24 @@ const (
 )
 
 // runsOf splits groups into the files of single runs.
-func (f *filesLook) runsOf(groups []newfiles.Group) (runs []newfiles.Group) {
+func (f *filesLook) runsOf(groups []filescan.Group) (runs []filescan.Group) {
 	perRun := max(f.source.Batch, 1)
 	if f.source.Batch == state.BatchAll {
-		perRun = newfiles.MaxFiles
+		perRun = filescan.MaxFiles
 	}
 	if f.source.Copy {
 		perRun = min(perRun, maxCopied)
 	}
 	for _, g := range groups {
 		for files := range slices.Chunk(g.Files, perRun) {
-			runs = append(runs, newfiles.Group{Files: files, Marked: g.Marked})
+			runs = append(runs, filescan.Group{Files: files, Marked: g.Marked})
 		}
 	}
 	return runs
 }
 
 // share returns how many of the runs this poll takes.
-func (f *filesLook) share(runs []newfiles.Group) int {
+func (f *filesLook) share(runs []filescan.Group) int {
 	count, size := 0, int64(0)
 	for i, run := range runs {
 		if i == MaxFound || f.copies() && (count >= copiedFiles || size >= copiedBytes) {
@@ -62,13 +62,13 @@ func (f *filesLook) copies() bool { return f.source.Copy && !f.ask.Trial }
 
 // fileArgument is a file as a run gets it: its path, or else an asset.
 type fileArgument struct {
-	newfiles.File
+	filescan.File
 	asset *state.Reference
 }
 
 // arguments copies the files, if runs get copies. It leaves out those that have changed meanwhile and
 // those that cannot be copied, of which the error names one. A marked tree is left out as a whole.
-func (f *filesLook) arguments(runs []newfiles.Group) ([][]fileArgument, error) {
+func (f *filesLook) arguments(runs []filescan.Group) ([][]fileArgument, error) {
 	all := make([][]fileArgument, len(runs))
 	var copies errgroup.Group
 	copies.SetLimit(filesAtOnce)
@@ -80,7 +80,7 @@ func (f *filesLook) arguments(runs []newfiles.Group) ([][]fileArgument, error) {
 			}
 			copies.Go(func() (err error) {
 				if all[i][j].asset, err = f.copy(file); err != nil {
-					return fmt.Errorf("%s cannot be copied: %w", newfiles.Printable(file.Path), err)
+					return fmt.Errorf("%s cannot be copied: %w", filescan.Printable(file.Path), err)
 				}
 				return nil
 			})
@@ -97,7 +97,7 @@ func (f *filesLook) arguments(runs []newfiles.Group) ([][]fileArgument, error) {
 }
 
 // copy makes an asset of a file; nil if the file is not the same any more.
-func (f *filesLook) copy(file newfiles.File) (*state.Reference, error) {
+func (f *filesLook) copy(file filescan.File) (*state.Reference, error) {
 	content, unchanged, err := f.open(file)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, s3.ErrNotFound) {
 		return nil, nil
@@ -110,7 +110,7 @@ func (f *filesLook) copy(file newfiles.File) (*state.Reference, error) {
 	if err != nil || size != file.Size || !unchanged() {
 		return nil, err
 	}
-	name := newfiles.Printable(path.Base(file.Path))
+	name := filescan.Printable(path.Base(file.Path))
 	ref, err := f.addAsset(asset.List{Name: &name, Entries: map[string]asset.Entry{name: {BlobKey: key, Size: size, Metadata: typeOf(name)}}})
 	if err != nil {
 		return nil, err
@@ -119,7 +119,7 @@ func (f *filesLook) copy(file newfiles.File) (*state.Reference, error) {
 }
 
 // open reads a file. unchanged tells afterwards whether it is still the one that was listed.
-func (f *filesLook) open(file newfiles.File) (content io.ReadCloser, unchanged func() bool, err error) {
+func (f *filesLook) open(file filescan.File) (content io.ReadCloser, unchanged func() bool, err error) {
 	if s3.Is(file.Path) {
 		bucket, key, err := f.bucket(file.Path)
 		if err == nil {
@@ -172,7 +172,7 @@ func (f *filesLook) start(files []fileArgument) error {
 	if value.References = references; len(keys) > 0 { // caches compare a File by name and content, not by origin
 		value.Key = fmt.Sprintf("%x", sha256.Sum256(join(keys)))
 	}
-	return f.add(value, newfiles.Some(files[0].Path, len(files)))
+	return f.add(value, filescan.Some(files[0].Path, len(files)))
 }
 
 // pathText is a path in JSON. Bytes that are no UTF-8 become the surrogates with which Python opens such a file.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/contain"
-	"github.com/coflux-mesh/coflux/node/newfiles"
-	"github.com/coflux-mesh/coflux/node/s3"
+	"github.com/coflux-mesh/coflux/node/internal/panics"
+	"github.com/coflux-mesh/coflux/node/storage/filescan"
+	"github.com/coflux-mesh/coflux/node/storage/s3"
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
@@ -67,7 +67,7 @@ type filesLook struct {
 }
 
 func (f *filesLook) contained() (err error) {
-	if bug := contain.Call(f.a.Log, "a look at files", func() { err = f.run() }); bug != nil {
+	if bug := panics.Call(f.a.Log, "a look at files", func() { err = f.run() }); bug != nil {
 		return errors.New(bugMessage + bug.Error())
 	}
 	return err
@@ -115,13 +115,13 @@ func (f *filesLook) run() error {
 	return f.remember(memory)
 }
 
-func (f *filesLook) list() (*newfiles.Listing, error) {
-	listing, err := newfiles.NewListing(f.source)
+func (f *filesLook) list() (*filescan.Listing, error) {
+	listing, err := filescan.NewListing(f.source)
 	if err != nil {
 		return nil, err
 	}
 	for _, text := range f.source.What {
-		p, err := newfiles.Parse(text)
+		p, err := filescan.Parse(text)
 		if err == nil && s3.Is(text) {
 			var bucket *s3.Bucket
 			if bucket, _, err = f.bucket(p.Folder); err == nil {
@@ -154,10 +154,10 @@ func (f *filesLook) bucket(place string) (*s3.Bucket, string, error) {
 	return bucket, key, err
 }
 
-func (f *filesLook) recall() (*newfiles.Memory, error) {
+func (f *filesLook) recall() (*filescan.Memory, error) {
 	parts := map[string][]byte{}
 	for _, m := range f.ask.Memory {
-		if !newfiles.IsPart(m.Name) {
+		if !filescan.IsPart(m.Name) {
 			continue
 		}
 		if parts[m.Name] = m.Value.Data; m.Value.BlobKey == "" {
@@ -171,10 +171,10 @@ func (f *filesLook) recall() (*newfiles.Memory, error) {
 			return nil, fmt.Errorf("its memory cannot be read: %w", err)
 		}
 	}
-	return newfiles.Load(parts)
+	return filescan.Load(parts)
 }
 
-func (f *filesLook) remember(memory *newfiles.Memory) error {
+func (f *filesLook) remember(memory *filescan.Memory) error {
 	if f.ask.Trial {
 		return nil
 	}

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/brief"
-	"github.com/coflux-mesh/coflux/node/contain"
-	"github.com/coflux-mesh/coflux/node/newfiles"
+	"github.com/coflux-mesh/coflux/node/internal/panics"
+	"github.com/coflux-mesh/coflux/node/storage/filescan"
+	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -30,7 +30,7 @@ func (l *look) byFunction(secrets map[string]string) error {
 	job := pyexec.Job{ExecutionID: l.id, Look: true, Code: l.ask.Code, Module: l.ask.Module, Target: l.ask.Target, Timeout: wire.Millis(l.ask.Source.Timeout),
 		Secrets: secrets, Checkpoints: map[string]pyexec.Value{}}
 	for _, m := range l.ask.Memory {
-		if newfiles.IsPart(m.Name) {
+		if filescan.IsPart(m.Name) {
 			continue
 		}
 		value, err := l.give(l.ctx, &m.Value)
@@ -58,7 +58,7 @@ func (l *look) byFunction(secrets map[string]string) error {
 // do queues a request of the process. If it meets a bug of the node, only this look fails.
 func (f *functionLook) do(request func()) {
 	f.effects.do(func() {
-		if bug := contain.Call(f.a.Log, "a look of a function", request); bug != nil {
+		if bug := panics.Call(f.a.Log, "a look of a function", request); bug != nil {
 			f.lost = errors.New(bugMessage + bug.Error())
 			f.failure = f.lost
 			f.a.Runner.Kill(f.id)
@@ -74,7 +74,7 @@ func (f *functionLook) Submit(req pyexec.SubmitRequest, reply func(pyexec.Submit
 			argument, err = f.keep(f.ctx, &req.Arguments[0])
 		}
 		if err == nil {
-			err = f.add(argument, brief.Arguments([]state.Value{argument}))
+			err = f.add(argument, preview.Arguments([]state.Value{argument}))
 		}
 		reply(pyexec.SubmitReply{ExecutionID: f.id}, err)
 	})

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/coflux-mesh/coflux/node/contain"
-	"github.com/coflux-mesh/coflux/node/newfiles"
-	"github.com/coflux-mesh/coflux/node/s3"
+	"github.com/coflux-mesh/coflux/node/internal/panics"
+	"github.com/coflux-mesh/coflux/node/storage/filescan"
+	"github.com/coflux-mesh/coflux/node/storage/s3"
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
@@ -26,7 +26,7 @@ func (a *Agent) probe(ask *wire.Probe) {
 	}
 	go func() { // not in a.wg, because a file server that hangs must not keep the node from stopping
 		var err error
-		bug := contain.Call(a.Log, "a probe of trigger "+ask.Trigger, func() { answer.Samples, err = a.samples(ask) })
+		bug := panics.Call(a.Log, "a probe of trigger "+ask.Trigger, func() { answer.Samples, err = a.samples(ask) })
 		if err = errors.Join(err, bug); err != nil {
 			answer.Samples, answer.Error = nil, err.Error()
 		}
@@ -37,19 +37,19 @@ func (a *Agent) probe(ask *wire.Probe) {
 
 func (a *Agent) samples(ask *wire.Probe) (samples [][]string, err error) {
 	for _, text := range slices.DeleteFunc(slices.Clone(ask.Source.What), s3.Is) {
-		p, err := newfiles.Parse(text)
+		p, err := filescan.Parse(text)
 		if err != nil {
 			return nil, err
 		}
 		var paths []string
 		if err := a.Values.User.Do(func() (err error) {
-			paths, err = newfiles.Sample(a.Ctx, &ask.Source, p)
+			paths, err = filescan.Sample(a.Ctx, &ask.Source, p)
 			return err
 		}); err != nil {
 			return nil, err
 		}
 		for i := range paths {
-			paths[i] = newfiles.Printable(paths[i])
+			paths[i] = filescan.Printable(paths[i])
 		}
 		samples = append(samples, paths)
 	}

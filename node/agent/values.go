@@ -9,7 +9,7 @@ import (
 	"io"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/journal"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
@@ -28,7 +28,7 @@ const (
 	maxExact = 4 << 10
 )
 
-// BlobStore keeps values that are too large for the state; node/blob is one.
+// BlobStore keeps values that are too large for the state; node/storage/blob is one.
 type BlobStore interface {
 	// Put stores a blob on enough nodes before it returns.
 	Put(ctx context.Context, r io.Reader) (key string, size int64, err error)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/asset"
+	"github.com/coflux-mesh/coflux/node/storage/asset"
 )
 
 // assetReference names an asset in a value, or among what an execution looked at.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/audit"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 

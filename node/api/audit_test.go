@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/audit"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 

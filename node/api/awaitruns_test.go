@@ -8,7 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/blob"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/google/go-cmp/cmp"
 )
 

@@ -3,7 +3,7 @@ package api
 import (
 	"net/http"
 
-	"github.com/coflux-mesh/coflux/node/blob"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
 // BackupQuery says what a backup may leave out.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/blob"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
 // Blobs are those of the mesh. Errors are those of the package blob (ErrNotFound, ErrHashMismatch, ...), wrapped or not.

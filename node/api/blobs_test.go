@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/blob"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
 func TestBlobs(t *testing.T) {

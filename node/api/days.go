@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/archive"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/brief"
-	"github.com/coflux-mesh/coflux/node/notify"
+	"github.com/coflux-mesh/coflux/node/telemetry/notify"
+	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -36,7 +36,7 @@ func newDeskRun(v *state.View, row *state.DeskRun) (client.DeskRun, *state.Resul
 	status, _, last := newWaiting(v, row.Workspace).status(v, run)
 	doc.Status = strings.Replace(status, statusAbandoned, statusFailed, 1)
 	if step := v.Step(state.StepID{Run: row.Run, Number: 1}); step != nil {
-		doc.Arguments = brief.Arguments(step.Arguments)
+		doc.Arguments = preview.Arguments(step.Arguments)
 	}
 	if last == nil {
 		return doc, nil

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/coflux-mesh/coflux/node/journal"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
 // fakeEntries are log lines, or points and definitions of metrics.

@@ -7,10 +7,10 @@ import (
 	"syscall"
 
 	"github.com/coflux-mesh/coflux/node/api/compat"
-	"github.com/coflux-mesh/coflux/node/blob"
-	"github.com/coflux-mesh/coflux/node/bundle"
-	"github.com/coflux-mesh/coflux/node/environment"
-	"github.com/coflux-mesh/coflux/node/journal"
+	"github.com/coflux-mesh/coflux/node/code/bundle"
+	"github.com/coflux-mesh/coflux/node/code/environment"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/blob"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
 // givenValue is a value as documents show it, with what they leave out. The client in the Python package sends arguments in this form,

@@ -12,8 +12,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/brief"
-	"github.com/coflux-mesh/coflux/node/render"
+	"github.com/coflux-mesh/coflux/node/value/preview"
+	"github.com/coflux-mesh/coflux/node/value/render"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -61,7 +61,7 @@ func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Web
 	if result != nil && result.Type != state.ResultValue {
 		why := cmp.Or(result.Reason, result.Type.String())
 		if result.Error != nil {
-			why = strings.TrimPrefix(result.Error.Type, "builtins.") + ": " + brief.FirstLine(result.Error.Message)
+			why = strings.TrimPrefix(result.Error.Type, "builtins.") + ": " + preview.FirstLine(result.Error.Message)
 		}
 		return &Error{Code: CodeRunFailed, Message: "the run ended without a result: " + why, Hint: doc.Warning,
 			Details: map[string]string{"runId": answer.RunID, "status": statusOf(result.Type.String())}}

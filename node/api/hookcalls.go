@@ -14,10 +14,10 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/brief"
-	"github.com/coflux-mesh/coflux/node/render"
-	"github.com/coflux-mesh/coflux/node/schema"
-	"github.com/coflux-mesh/coflux/node/webhook"
+	"github.com/coflux-mesh/coflux/node/api/webhook"
+	"github.com/coflux-mesh/coflux/node/value/preview"
+	"github.com/coflux-mesh/coflux/node/value/render"
+	"github.com/coflux-mesh/coflux/node/value/schema"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -85,7 +85,7 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set("Retry-After", after["retryAfter"])
 	}
 	undecided := isForOthers(err) || e.Code == CodeNoQuorum // which is no refusal
-	if note := (&scheduler.NoteRefusal{Webhook: h.ID, Why: brief.Middle(e.Message, maxRefusal), Proven: proven}); !undecided && note.IsNews(h, now) {
+	if note := (&scheduler.NoteRefusal{Webhook: h.ID, Why: preview.Middle(e.Message, maxRefusal), Proven: proven}); !undecided && note.IsNews(h, now) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTime)
 		defer cancel()
 		if _, err := s.State.Decide(ctx, note); err != nil {

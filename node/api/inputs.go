@@ -12,9 +12,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/archive"
-	"github.com/coflux-mesh/coflux/node/brief"
-	"github.com/coflux-mesh/coflux/node/schema"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/value/preview"
+	"github.com/coflux-mesh/coflux/node/value/schema"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -195,7 +195,7 @@ func newInputStatus(v *state.View, in *state.Input) inputStatus {
 	if r := in.Response; r != nil {
 		out.Status, out.EndedAt, out.EndedBy = client.OrNil(r.Type.String()), r.CreatedAt, archive.Creator(v, r.CreatedBy)
 		if r.Value != nil {
-			out.Answer = cmp.Or(brief.FirstLine(string(r.Value.Data)), "…") // a long one is in a blob
+			out.Answer = cmp.Or(preview.FirstLine(string(r.Value.Data)), "…") // a long one is in a blob
 		}
 	}
 	return out

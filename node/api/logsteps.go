@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/journal"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
 // stepsUnder finds a step, given by its number, and all that it has called. NUMBER/MODULE/TARGET are only those of its calls that were for one target, and

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/journal"
-	"github.com/coflux-mesh/coflux/node/visible"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+	"github.com/coflux-mesh/coflux/node/text/escape"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -79,7 +79,7 @@ func (s *Server) writeLines(ctx context.Context, to *logWriter, entries []journa
 			level = levelNames[e.Level]
 		}
 		head := fmt.Sprintf("%s %-7s %s │ ", time.UnixMilli(e.Timestamp).UTC().Format("2006-01-02T15:04:05.000Z"), level, name)
-		for line := range strings.SplitSeq(strings.TrimSuffix(visible.Text(visible.Plain(journal.Text(e))), "\n"), "\n") {
+		for line := range strings.SplitSeq(strings.TrimSuffix(escape.Text(escape.Plain(journal.Text(e))), "\n"), "\n") {
 			if _, err := to.out.WriteString(head + line + "\n"); err != nil {
 				return err
 			}
@@ -107,9 +107,9 @@ func (s *Server) writeFailure(ctx context.Context, to *logWriter, run string) {
 		return
 	case result.Error != nil:
 		failure := newErrorDoc(result.Error)
-		fmt.Fprintln(to.out, visible.Text(failure.Traceback()))
+		fmt.Fprintln(to.out, escape.Text(failure.Traceback()))
 	default:
-		fmt.Fprintln(to.out, strings.TrimSuffix(result.Type.String()+": "+visible.Text(result.Reason), ": "))
+		fmt.Fprintln(to.out, strings.TrimSuffix(result.Type.String()+": "+escape.Text(result.Reason), ": "))
 	}
 	_ = to.out.Flush() // a client that has gone
 }
@@ -130,7 +130,7 @@ func (s *Server) executionName(ctx context.Context, execution string) string {
 		return name
 	}
 	if step := v.Step(id.StepID()); step != nil {
-		return visible.Text(step.Target) + " " + name
+		return escape.Text(step.Target) + " " + name
 	}
 	return name
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/archive"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
 )
 
 // maxWorkflowRuns is how many runs the workflow document shows.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/api/compat"
-	"github.com/coflux-mesh/coflux/node/environment"
+	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
 const (

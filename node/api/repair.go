@@ -11,7 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/brief"
+	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -100,7 +100,7 @@ func newRepairDoc(r *state.Repair) *client.Repair {
 			doc.Texts = append(doc.Texts, a.Index+1)
 		}
 	}
-	doc.Before = brief.Arguments(before)
+	doc.Before = preview.Arguments(before)
 	return doc
 }
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/archive"
-	"github.com/coflux-mesh/coflux/node/brief"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -281,18 +281,18 @@ func (w waiting) status(v *state.View, run *state.Run) (status string, root, las
 func questionLine(in *state.Input) string {
 	pairs := []string{"**", "", "`", ""}
 	for _, p := range in.Placeholders {
-		value := brief.Arguments([]state.Value{p.Value})
+		value := preview.Arguments([]state.Value{p.Value})
 		var plain string
 		if json.Unmarshal(p.Value.Data, &plain) == nil {
-			value = brief.FirstLine(plain)
+			value = preview.FirstLine(plain)
 		}
 		pairs = append(pairs, "{{{"+p.Name+"}}}", value, "{{"+p.Name+"}}", value, "{"+p.Name+"}", value)
 	}
-	text := strings.NewReplacer(pairs...).Replace(brief.FirstLine(in.Template))
+	text := strings.NewReplacer(pairs...).Replace(preview.FirstLine(in.Template))
 	if title := strings.TrimSpace(in.Title); title != "" && text != "" && title != text {
 		text = title + ": " + text
 	} else {
 		text = cmp.Or(title, text)
 	}
-	return brief.FirstLine(text)
+	return preview.FirstLine(text)
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/archive"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
 )
 
 // addStatuses says how the runs of a schedule stand. Most have been archived, and each of these may need a file of its own, so the caller decides whether

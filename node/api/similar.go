@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/similar"
+	"github.com/coflux-mesh/coflux/node/text/suggest"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -78,7 +78,7 @@ const registeringFor = 10 * time.Second
 func similarWorkflow(v *state.View, workspace, module, target string) (meant string, sure bool) {
 	best, most := 0, min(maxDifference, (len(module)+len(target))/3)
 	for f := range v.Workflows(workspace) {
-		differs := similar.Distance(module, f.Module) + similar.Distance(target, f.Name)
+		differs := suggest.Distance(module, f.Module) + suggest.Distance(target, f.Name)
 		moved := f.Name == target // or imported by the module that was named
 		inside := moved && strings.HasPrefix(f.Module, module+".")
 		near := inside || differs <= most

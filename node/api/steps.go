@@ -11,8 +11,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/archive"
-	"github.com/coflux-mesh/coflux/node/brief"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -223,7 +223,7 @@ func newShortStep(v *state.View, run seenRun, s *state.Step, why reasons) shortS
 		doc.Parent, doc.Replaces = parent.Step, replacedBy(v, s, parent)
 	}
 	if s.Items == 0 {
-		doc.Arguments = brief.Label(s.Arguments)
+		doc.Arguments = preview.Label(s.Arguments)
 	}
 	var last *state.Execution
 	for e := range v.Attempts(s.ID()) {

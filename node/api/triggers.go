@@ -12,8 +12,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/archive"
-	"github.com/coflux-mesh/coflux/node/newfiles"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/storage/filescan"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -50,11 +50,11 @@ func ParseSource(text json.RawMessage) (*state.Source, error) {
 		return nil, errors.New("its trigger looks at most once a second, and has no negative numbers")
 	}
 	for _, what := range s.What {
-		if _, err := newfiles.Parse(what); err != nil && s.Kind == state.SourceFiles {
+		if _, err := filescan.Parse(what); err != nil && s.Kind == state.SourceFiles {
 			return nil, fmt.Errorf("its trigger: %w", err)
 		}
 	}
-	if _, err := newfiles.ParseExclusions(s.Exclude); err != nil {
+	if _, err := filescan.ParseExclusions(s.Exclude); err != nil {
 		return nil, fmt.Errorf("its trigger: %w", err)
 	}
 	if err := scheduler.CheckExpect(&s); err != nil {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/archive"
-	"github.com/coflux-mesh/coflux/node/brief"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/value/preview"
 )
 
 const (
@@ -46,7 +46,7 @@ func newWorkflowSummaries(v *state.View, workspace string) map[string]*client.Wo
 		summary := &client.WorkflowSummary{Module: f.Module, Target: f.Name, Runs: []client.LatestRun{}}
 		var described struct{ Instruction string }
 		_ = json.Unmarshal(f.Definition, &described) // was checked when it was registered
-		summary.Description = brief.FirstLine(described.Instruction)
+		summary.Description = preview.FirstLine(described.Instruction)
 		for run := range v.RunsByTarget(workspace, f.Module, f.Name, 0, "") {
 			status, root, last := waiting.status(v, run)
 			latest := client.LatestRun{RunID: run.ID, CreatedAt: run.CreatedAt, RerunAt: archive.RerunAt(v, root), Status: status}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/kljensen/snowball/english"
 
-	"github.com/coflux-mesh/coflux/node/similar"
+	"github.com/coflux-mesh/coflux/node/text/suggest"
 )
 
 const (
@@ -135,7 +135,7 @@ func (c *catalogue) meant(word string) string {
 	if i := slices.IndexFunc(c.known, func(k string) bool { return strings.HasPrefix(k, word) }); i >= 0 {
 		return c.known[i]
 	}
-	return cmp.Or(similar.Closest(word, c.known), word)
+	return cmp.Or(suggest.Closest(word, c.known), word)
 }
 
 // wanted are the stems of a query. Words such as "how" and "the" count only if it has no others.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/contain"
+	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -75,7 +75,7 @@ func (l *leader) deliver(tries map[string]*attempt) {
 func (l *leader) send(n *state.Notice, t *attempt) {
 	settled := &scheduler.SettleNotice{ID: n.ID}
 	var err error
-	if bug := contain.Call(l.Log, "the notice "+n.ID, func() { err = l.Tell(l.ctx, n) }); bug != nil {
+	if bug := panics.Call(l.Log, "the notice "+n.ID, func() { err = l.Tell(l.ctx, n) }); bug != nil {
 		err = bug
 	}
 	if err != nil {

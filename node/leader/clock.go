@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus"
-	"github.com/coflux-mesh/coflux/node/contain"
+	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -65,7 +65,7 @@ func (l *leader) turnBack(lag time.Duration) error {
 	now := l.LogTime()
 	to, scratch := now-lag.Milliseconds(), l.Store.Scratch()
 	whole, err := false, error(nil)
-	if bug := contain.Call(l.Log, "turning log time back", func() { whole, err = scheduler.TurnBack(scratch, now, to, l.random) }); bug != nil {
+	if bug := panics.Call(l.Log, "turning log time back", func() { whole, err = scheduler.TurnBack(scratch, now, to, l.random) }); bug != nil {
 		err = bug
 	}
 	if err != nil { // what waits for decisions must not wait for this

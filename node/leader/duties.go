@@ -3,7 +3,7 @@ package leader
 import (
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/clock"
+	"github.com/coflux-mesh/coflux/node/internal/clock"
 )
 
 // duty is a job that a leader does at intervals, beside its decisions.

@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/contain"
+	"github.com/coflux-mesh/coflux/node/internal/panics"
 
 	"github.com/coflux-mesh/coflux/consensus"
-	"github.com/coflux-mesh/coflux/node/archive"
-	"github.com/coflux-mesh/coflux/node/clock"
+	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
@@ -304,7 +304,7 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 	began := time.Now()
 	var out scheduler.Output
 	zones := timezones.Version()
-	err = contain.Call(l.Log, "a batch of decisions", func() {
+	err = panics.Call(l.Log, "a batch of decisions", func() {
 		out = scheduler.Step(scratch, scheduler.Input{Now: now, Random: l.random, Soft: l.Agents.Soft(), Requests: requests, NoRuns: l.full.Load(),
 			Replan: zones != l.plannedZones, Log: l.Log.Error})
 	})

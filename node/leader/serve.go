@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/contain"
+	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -40,7 +40,7 @@ func (c *Coordinator) ServeConn(ctx context.Context, s wire.Conn) error {
 	defer l.Agents.detach(session, s)
 	for {
 		for _, f := range rest {
-			if err := contain.Call(l.Log, "a frame of session "+session, func() { l.frame(ctx, session, s, f) }); err != nil {
+			if err := panics.Call(l.Log, "a frame of session "+session, func() { l.frame(ctx, session, s, f) }); err != nil {
 				return err
 			}
 		}

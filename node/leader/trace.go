@@ -3,7 +3,7 @@ package leader
 import (
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/trace"
+	"github.com/coflux-mesh/coflux/node/telemetry/trace"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 

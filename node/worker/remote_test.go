@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node/blob"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/hashicorp/go-hclog"
 )
 

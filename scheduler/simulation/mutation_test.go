@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node/planted"
+	"github.com/coflux-mesh/coflux/node/testkit/mutation"
 )
 
 // TestSimulatorNoticesMutations shows that the simulator can fail.
@@ -20,7 +20,7 @@ func TestMutationsCompile(t *testing.T) {
 	mutationSuite.CheckTypes(t)
 }
 
-var mutationSuite = planted.Suite{
+var mutationSuite = mutation.Suite{
 	Packages: []string{"./scheduler", "./scheduler/simulation"},
 	By:       "(Simulator|" + directed + ")$",
 	Env:      []string{"COFLUX_SIM_SEED=", "COFLUX_SIM_SEEDS=2000"},
@@ -33,7 +33,7 @@ const directed = "NamesTakeTurns|NamesWithoutRoomAreNotLookedAt|WhatIsKnownOfAnA
 	"DurableFindsItsSteps|AnEndLetsManyLargeCallsGoOn|TheLargestInputThatIsAcceptedCanBeAnswered|TheLargestCallThatIsAcceptedBecomesARun|DurableFindsAnOpenStepAfterManySuspensions|ATimeoutReachesWhatWasCalledBeforeASuspension|LossesWithoutProgressEndIt|ExtendLease|AStreamHasNoGapsAndNothingTwice|ChunksAreMerged|WaitingForAnItem|SuccessorsWaitForALease|EndLease"
 
 // mutations are the planted bugs.
-var mutations = []planted.Bug{
+var mutations = []mutation.Bug{
 	{"a later result wins", "", "scheduler/results.go", "if e.Result != nil {", "if false {"},
 	{"the lost may still speak", "", "scheduler/steps.go", "s == nil || s.State == state.SessionLost", "s == nil"},
 	{"any session speaks for any execution", "", "scheduler/steps.go", "e == nil || e.Session != session", "e == nil"},

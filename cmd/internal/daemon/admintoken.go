@@ -11,7 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
 	"github.com/coflux-mesh/coflux/node"
-	"github.com/coflux-mesh/coflux/node/keys"
+	"github.com/coflux-mesh/coflux/node/mesh/keys"
 )
 
 const adminTokenHelp = `%s [--data-dir DIRECTORY]

@@ -6,7 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 	"github.com/coflux-mesh/coflux/node"
-	"github.com/coflux-mesh/coflux/node/keys"
+	"github.com/coflux-mesh/coflux/node/mesh/keys"
 )
 
 const checkUpgradeHelp = `%s [the flags of the node]

@@ -19,8 +19,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/logstore"
 	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/node"
-	"github.com/coflux-mesh/coflux/node/keys"
-	"github.com/coflux-mesh/coflux/node/usertext"
+	"github.com/coflux-mesh/coflux/node/mesh/keys"
+	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
@@ -82,7 +82,7 @@ var commands = map[string]func(program string, args []string, env func(string) (
 func Main(program string, args []string, environment func(string) (string, bool), stdout, stderr io.Writer) int {
 	env := func(name string) (string, bool) {
 		value, set := environment(name)
-		return usertext.Value(value), set
+		return decode.Value(value), set
 	}
 	if len(args) > 0 && commands[args[0]] != nil {
 		return commands[args[0]](program+" "+args[0], args[1:], env, stdout, stderr)

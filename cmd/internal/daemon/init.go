@@ -12,7 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
 	"github.com/coflux-mesh/coflux/node"
-	"github.com/coflux-mesh/coflux/node/keys"
+	"github.com/coflux-mesh/coflux/node/mesh/keys"
 )
 
 const initHelp = `%[1]s --out DIRECTORY [--data-dir DIRECTORY]

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node"
-	"github.com/coflux-mesh/coflux/node/modules"
+	"github.com/coflux-mesh/coflux/node/code/modules"
 )
 
 // Other machines need the modules of the first one, and the directory in which they are.

@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/node"
-	"github.com/coflux-mesh/coflux/node/recovery"
+	"github.com/coflux-mesh/coflux/node/mesh/recovery"
 )
 
 const recoverHelp = `%s --data-dir DIRECTORY [--apply | --give-up]

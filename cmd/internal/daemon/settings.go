@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghint"
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node"
-	"github.com/coflux-mesh/coflux/node/keys"
+	"github.com/coflux-mesh/coflux/node/mesh/keys"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node/planted"
+	"github.com/coflux-mesh/coflux/node/testkit/mutation"
 )
 
 // TestNoticesMutations shows that TestLedger fails without each rule of replay.
@@ -37,8 +37,8 @@ func TestMutationsCompile(t *testing.T) {
 	suite.CheckTypes(t)
 }
 
-func mutationSuite(bugs ...planted.Bug) planted.Suite {
-	return planted.Suite{Packages: []string{"./cmd/internal/e2e"}, By: "Ledger$", Bugs: bugs}
+func mutationSuite(bugs ...mutation.Bug) mutation.Suite {
+	return mutation.Suite{Packages: []string{"./cmd/internal/e2e"}, By: "Ledger$", Bugs: bugs}
 }
 
 const sdkDir = "pyexec/sdk/coflux/"
@@ -46,14 +46,14 @@ const sdkDir = "pyexec/sdk/coflux/"
 // mutations are the planted bugs, each with the construct whose program has to notice it.
 var mutations = []struct {
 	construct string
-	bug       planted.Bug
+	bug       mutation.Bug
 }{
-	{"select", planted.Bug{"the winner is not recorded", "", sdkDir + "_history.py", `self.add("winner", keys[winner][1])`, "pass"}},
-	{"poll", planted.Bug{"an empty poll is not recorded", "", sdkDir + "_history.py", `self.add("empty", key[1], 1)`, "pass"}},
-	{"as_completed", planted.Bug{"the order of results is not recorded", "", sdkDir + "_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'result':\n"}},
-	{"wait_for", planted.Bug{"a timer is not recorded", "", sdkDir + "_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'timer':\n"}},
-	{"caught error", planted.Bug{"a failure does not stand", "", "scheduler/replay.go", "next.ReplaysFrom = cmp.Or(e.ReplaysFrom, e.Attempt)", "next.ReplaysFrom = 0 * cmp.Or(e.ReplaysFrom, e.Attempt)"}},
-	{"now", planted.Bug{"the time is not replayed", "", sdkDir + "_history.py", `self._replay("now", "") or `, ""}},
-	{"sleep", planted.Bug{"a sleep starts again", "", sdkDir + "_history.py", `if found := self._replay("sleep", key):`, "if found := None:"}},
-	{"checkpointed while", planted.Bug{"a checkpoint completes no turn", "", sdkDir + "_turns.py", "events, self._expiring = self._expiring + self._take(frame, block, indexed), []", "events = []"}},
+	{"select", mutation.Bug{"the winner is not recorded", "", sdkDir + "_history.py", `self.add("winner", keys[winner][1])`, "pass"}},
+	{"poll", mutation.Bug{"an empty poll is not recorded", "", sdkDir + "_history.py", `self.add("empty", key[1], 1)`, "pass"}},
+	{"as_completed", mutation.Bug{"the order of results is not recorded", "", sdkDir + "_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'result':\n"}},
+	{"wait_for", mutation.Bug{"a timer is not recorded", "", sdkDir + "_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'timer':\n"}},
+	{"caught error", mutation.Bug{"a failure does not stand", "", "scheduler/replay.go", "next.ReplaysFrom = cmp.Or(e.ReplaysFrom, e.Attempt)", "next.ReplaysFrom = 0 * cmp.Or(e.ReplaysFrom, e.Attempt)"}},
+	{"now", mutation.Bug{"the time is not replayed", "", sdkDir + "_history.py", `self._replay("now", "") or `, ""}},
+	{"sleep", mutation.Bug{"a sleep starts again", "", sdkDir + "_history.py", `if found := self._replay("sleep", key):`, "if found := None:"}},
+	{"checkpointed while", mutation.Bug{"a checkpoint completes no turn", "", sdkDir + "_turns.py", "events, self._expiring = self._expiring + self._take(frame, block, indexed), []", "events = []"}},
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/coflux-mesh/coflux/node/similar"
+	"github.com/coflux-mesh/coflux/node/text/suggest"
 )
 
 // Explain adds the flag of a set that is most like an unknown one to the error with which that set refused it.
@@ -17,7 +17,7 @@ func Explain(set *pflag.FlagSet, err error) error {
 	if !errors.As(err, &unknown) {
 		return err
 	}
-	if meant := similar.Closest(unknown.GetSpecifiedName(), names(set)); meant != "" {
+	if meant := suggest.Closest(unknown.GetSpecifiedName(), names(set)); meant != "" {
 		return fmt.Errorf("%w (did you mean --%s?)", err, meant)
 	}
 	return err
@@ -25,7 +25,7 @@ func Explain(set *pflag.FlagSet, err error) error {
 
 // Key says which flag of a set may have been meant by a key of a configuration file; "" if none is near.
 func Key(set *pflag.FlagSet, key string) string {
-	if meant := similar.Closest(key, names(set)); meant != "" {
+	if meant := suggest.Closest(key, names(set)); meant != "" {
 		return fmt.Sprintf(" (did you mean %s?)", meant)
 	}
 	return ""

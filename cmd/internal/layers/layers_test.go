@@ -20,53 +20,53 @@ const module = "github.com/coflux-mesh/coflux"
 // all packages below. The sentence above a row says what the package does.
 var may = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
-	"cmd/coflux":         {"node/render", "node/webhook", "node/brief", "node/usertext", "node/modules", "node/worker", "node/api/client", "consensus/trust", "node/backup", "node/recovery", "node/bundle", "node/environment", "node/schema", "node/similar", "node/visible", "pyexec", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "scheduler/cron", "scheduler/holidays", "cmd/internal/...", "scheduler/timezones"},
+	"cmd/coflux":         {"node/value/render", "node/api/webhook", "node/value/preview", "node/text/decode", "node/code/modules", "node/worker", "node/api/client", "consensus/trust", "node/storage/backup", "node/mesh/recovery", "node/code/bundle", "node/code/environment", "node/value/schema", "node/text/suggest", "node/text/escape", "pyexec", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "scheduler/cron", "scheduler/holidays", "cmd/internal/...", "scheduler/timezones"},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their errors, transport to ask the mesh about a damaged node,
 	// and trust to recognise tokens.
-	"cmd/internal/daemon": {"node", "node/usertext", "node/keys", "node/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
+	"cmd/internal/daemon": {"node", "node/text/decode", "node/mesh/keys", "node/mesh/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
 	// Data for the eyes of developers: decides with the scheduler, and writes what a node would.
-	"cmd/internal/sample": {"node/api", "node/api/client", "node/asset", "node/blob", "node/journal", "scheduler", "consensus", "consensus/state", "cmd/internal/version"},
+	"cmd/internal/sample": {"node/api", "node/api/client", "node/storage/asset", "node/storage/blob", "node/telemetry/journal", "scheduler", "consensus", "consensus/state", "cmd/internal/version"},
 	"cmd/internal/ics":    {"scheduler/timezones"},
-	"cmd/internal/...":    {"node", "node/api/client", "node/similar", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},
+	"cmd/internal/...":    {"node", "node/api/client", "node/text/suggest", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},
 	// Assembles a node.
 	"node": {"node/...", "scheduler", "consensus", "consensus/...", "pyexec", "pyexec/...", "scheduler/timezones"},
 	// The items of streams, for agents and workers.
-	"node/streams": {"node/archive", "node/clock", "node/wire", "scheduler", "consensus/state", "pyexec"},
+	"node/storage/streams": {"node/storage/archive", "node/internal/clock", "node/wire", "scheduler", "consensus/state", "pyexec"},
 	// How nodes ask each other, and find the leader.
-	"node/peers": {"node/leader", "node/wire", "node/contain", "node/api", "node/blob", "node/blobcare", "node/journal", "node/logs", "scheduler", "consensus", "consensus/transport", "consensus/state"},
+	"node/mesh/peers": {"node/leader", "node/wire", "node/internal/panics", "node/api", "node/storage/blob", "node/storage/blob/maintenance", "node/telemetry/journal", "node/telemetry/logs", "scheduler", "consensus", "consensus/transport", "consensus/state"},
 	// Which nodes are there, and how one leaves.
-	"node/members": {"node/peers", "node/wire", "node/leader", "node/agent", "node/gossip", "node/blob", "node/blobcare", "node/api", "node/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
+	"node/mesh/members": {"node/mesh/peers", "node/wire", "node/leader", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/storage/blob/maintenance", "node/api", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
 	// An agent without a node.
-	"node/worker": {"node/modules", "node/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/blob", "node/clock", "node/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
+	"node/worker": {"node/code/modules", "node/storage/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/storage/blob", "node/internal/clock", "node/telemetry/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
 	// The Python code that a node serves.
-	"node/modules": {"node/members", "node/agent", "node/gossip", "node/api", "node/api/client", "node/blob", "node/bundle", "node/contain", "node/disk", "node/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine"},
+	"node/code/modules": {"node/mesh/members", "node/agent", "node/mesh/gossip", "node/api", "node/api/client", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine"},
 	// Keeps room for the state.
-	"node/disk": {"node/blob", "node/clock"},
+	"node/storage/disk": {"node/storage/blob", "node/internal/clock"},
 	// Backups, restoring, a mesh without its majority.
-	"node/recovery": {"node/peers", "node/keys", "node/api", "node/archive", "node/backup", "node/blob", "node/blobcare", "node/clock", "scheduler", "consensus", "consensus/logstore", "consensus/transport", "consensus/state"},
+	"node/mesh/recovery": {"node/mesh/peers", "node/mesh/keys", "node/api", "node/storage/archive", "node/storage/backup", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/logstore", "consensus/transport", "consensus/state"},
 	// The secret of the mesh, tokens, certificates, joining.
-	"node/keys": {"node/usertext", "node/peers", "node/api", "node/clock", "node/vault", "scheduler", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "consensus/state"},
+	"node/mesh/keys": {"node/text/decode", "node/mesh/peers", "node/api", "node/internal/clock", "node/secret/vault", "scheduler", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "consensus/state"},
 	// Decides, and tells the agents.
-	"node/leader": {"node/wire", "node/trace", "node/contain", "node/archive", "node/vault", "node/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
+	"node/leader": {"node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/archive", "node/secret/vault", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
 	// Runs what the leader assigns.
-	"node/agent": {"node/newfiles", "node/s3", "node/brief", "node/wire", "node/trace", "node/contain", "node/asset", "node/blob", "node/clock", "node/journal", "node/mask", "node/recent", "node/schema", "node/vault", "node/api/client", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones"},
+	"node/agent": {"node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "node/api/client", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones"},
 	// What agents and the leader say to each other.
 	"node/wire": {"consensus/state", "scheduler", "node/api/client"},
 	// How busy the machine is.
-	"node/machine": {"node/api/client"},
+	"node/telemetry/machine": {"node/api/client"},
 	// Stages of executions, as clients see them.
-	"node/trace": {"node/api/client"},
+	"node/telemetry/trace": {"node/api/client"},
 	// Keeps a panic from ending the node.
-	"node/contain": {"consensus/state"},
+	"node/internal/panics": {"consensus/state"},
 	// For tests.
 	"node/testkit": {"node/wire", "consensus/transport", "consensus/state", "scheduler"},
 	// Tests alone.
-	"node/simulation": nil,
+	"node/testkit/simulation": nil,
 	// For tests.
-	"node/planted": nil,
+	"node/testkit/mutation": nil,
 	// Answers HTTP requests; bundle, environment: what a client can mend.
-	"node/api": {"node/newfiles", "node/wire", "node/render", "node/webhook", "node/archive", "node/costs", "node/audit", "node/brief", "node/notify", "node/openid", "node/api/client", "node/api/compat", "scheduler", "scheduler/holidays", "consensus/state", "consensus/trust", "node/asset", "node/blob", "node/bundle", "node/environment", "node/journal", "node/schema", "node/similar", "node/visible", "scheduler/timezones"},
+	"node/api": {"node/storage/filescan", "node/wire", "node/value/render", "node/api/webhook", "node/storage/archive", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/client", "node/api/compat", "scheduler", "scheduler/holidays", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones"},
 	// Speaks HTTP with a node, and defines the documents.
 	"node/api/client": {"node/api/compat", "consensus/trust"},
 	// Keeps older nodes from ignoring request fields.
@@ -74,66 +74,66 @@ var may = map[string][]string{
 	// The web page.
 	"node/ui": nil,
 	// The documentation.
-	"node/docs": {"node/similar"},
+	"node/docs": {"node/text/suggest"},
 	// For tests.
 	"node/docs/reference": nil,
 	// Checks values against JSON schemas.
-	"node/schema": {"node/pattern"},
+	"node/value/schema": {"node/internal/regex"},
 	// Finds the other nodes.
-	"node/gossip": nil,
+	"node/mesh/gossip": nil,
 	// Lists of files.
-	"node/asset": nil,
+	"node/storage/asset": nil,
 	// Who did what.
-	"node/audit": nil,
+	"node/api/audit": nil,
 	// The format and the places of backups.
-	"node/backup": {"node/s3"},
+	"node/storage/backup": {"node/storage/s3"},
 	// Which files of a folder or a bucket are new.
-	"node/newfiles": {"node/s3", "consensus/state"},
+	"node/storage/filescan": {"node/storage/s3", "consensus/state"},
 	// Packed code of a deployment.
-	"node/bundle": nil,
+	"node/code/bundle": nil,
 	// Python environments of deployments.
-	"node/environment": {"node/usertext", "pyexec/interpreter"},
+	"node/code/environment": {"node/text/decode", "pyexec/interpreter"},
 	// Buckets.
-	"node/s3":        nil,
-	"node/s3/s3test": nil,
+	"node/storage/s3":        nil,
+	"node/storage/s3/s3test": nil,
 	// Values and files by their hash.
-	"node/blob": {"node/clock"},
+	"node/storage/blob": {"node/internal/clock"},
 	// Finished runs on disk.
-	"node/archive": {"consensus/state", "scheduler", "node/brief", "node/clock"},
+	"node/storage/archive": {"consensus/state", "scheduler", "node/value/preview", "node/internal/clock"},
 	// Sums of what runs have used.
-	"node/costs": {"node/archive", "node/api/client"},
+	"node/telemetry/costs": {"node/storage/archive", "node/api/client"},
 	// Values and calls on one line.
-	"node/brief": {"consensus/state"},
+	"node/value/preview": {"consensus/state"},
 	// Log lines on the disk of one node.
-	"node/journal": {"node/pattern", "node/visible"},
+	"node/telemetry/journal": {"node/internal/regex", "node/text/escape"},
 	// Figures of executions for Prometheus.
-	"node/monitor": {"consensus/state"},
+	"node/telemetry/prom": {"consensus/state"},
 	// Sends alerts.
-	"node/notify": {"scheduler", "node/visible"},
+	"node/telemetry/notify": {"scheduler", "node/text/escape"},
 	// Logins with a provider.
-	"node/openid":  nil,
-	"node/webhook": nil,
-	"node/render":  {"node/api/client", "node/visible"},
+	"node/api/openid":   nil,
+	"node/api/webhook":  nil,
+	"node/value/render": {"node/api/client", "node/text/escape"},
 	// Regular expressions that cannot take long.
-	"node/pattern": nil,
+	"node/internal/regex": nil,
 	// Carries log lines to the journals of several nodes, and reads them all.
-	"node/logs": {"consensus/state", "node/api/client", "node/blob", "node/clock", "node/journal", "node/recent"},
+	"node/telemetry/logs": {"consensus/state", "node/api/client", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/internal/dedupe"},
 	// Copies, repair and garbage collection of blobs.
-	"node/blobcare": {"consensus/state", "scheduler", "node/asset", "node/blob", "node/clock", "node/s3"},
+	"node/storage/blob/maintenance": {"consensus/state", "scheduler", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/storage/s3"},
 	// Time, and pauses that end.
-	"node/clock": nil,
+	"node/internal/clock": nil,
 	// Ids that were seen lately.
-	"node/recent": nil,
+	"node/internal/dedupe": nil,
 	// What somebody may have meant.
-	"node/similar": nil,
+	"node/text/suggest": nil,
 	// Texts that people give.
-	"node/usertext": nil,
+	"node/text/decode": nil,
 	// Encrypts secrets.
-	"node/vault": nil,
+	"node/secret/vault": nil,
 	// Makes invisible characters visible.
-	"node/visible": nil,
+	"node/text/escape": nil,
 	// Hides secrets in texts.
-	"node/mask": nil,
+	"node/secret/mask": nil,
 	// The rules: what happens to runs.
 	"scheduler": {"consensus/state", "scheduler/cron", "scheduler/holidays"},
 	// Times of schedules.

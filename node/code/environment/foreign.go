@@ -1,0 +1,195 @@
+package environment
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/BurntSushi/toml"
+
+	"github.com/coflux-mesh/coflux/node/text/decode"
+)
+
+// Files of other tools that name packages. Poetry's and pipenv's are read, and so is what only the build of the project can tell. For others, the error says
+// which command makes a requirements.txt.
+
+// pyproject is what pyproject.toml says about packages.
+type pyproject struct {
+	Project struct {
+		Dependencies, Dynamic []string
+		Python                string `toml:"requires-python"`
+	}
+	Tool struct {
+		Poetry struct{ Dependencies map[string]any }
+		Coflux struct{ Packages *bool }
+	}
+}
+
+// Readers of packages that uv does not read by itself.
+const (
+	byPoetry = "poetry"
+	byBuild  = "build"
+	byPipenv = "pipenv"
+)
+
+var installs = regexp.MustCompile(`(?m)^[^#\n]*\binstall_requires\s*=`)
+
+// unread are the files that name packages and are not read, with the command that makes one of them that is.
+var unread = []UnreadError{
+	{"Pipfile", "pipenv lock"},
+	{"environment.yml", "conda run -n NAME pip list --format freeze > requirements.txt"},
+	{"environment.yaml", "conda run -n NAME pip list --format freeze > requirements.txt"},
+}
+
+// UnreadError is about a file that names packages and is not read.
+type UnreadError struct{ File, Command string }
+
+func (e *UnreadError) Error() string {
+	return e.File + " names the packages of the project, and is not read"
+}
+
+// findForeign looks for packages where other tools name them. It returns nil if there are none.
+func findForeign(dir string, p pyproject) (*Source, error) {
+	read := func(name string) string {
+		text, _ := decode.File(filepath.Join(dir, name)) // one that cannot be read is refused by its tool
+		return text
+	}
+	// The files of the patterns are those that can say which packages there are.
+	source := func(from, reader string, patterns ...string) *Source {
+		var text strings.Builder
+		for _, pattern := range patterns {
+			found, _ := fs.Glob(os.DirFS(dir), pattern) // the patterns are valid
+			for _, name := range found {
+				text.WriteString(read(name))
+			}
+		}
+		s := newSource(dir, from, p.Project.Python, []byte(text.String()))
+		s.reader = reader
+		return s
+	}
+	byBuilding := func(from string) *Source {
+		return source(from, byBuild, "pyproject.toml", "setup.cfg", "setup.py", "*.txt", "*.in", "requirements/*")
+	}
+	_, python := p.Tool.Poetry.Dependencies["python"]
+	switch {
+	case len(p.Tool.Poetry.Dependencies) > 1 || len(p.Tool.Poetry.Dependencies) == 1 && !python:
+		from := "pyproject.toml"
+		if read("poetry.lock") != "" {
+			from = "poetry.lock"
+		}
+		return source(from, byPoetry, "pyproject.toml", "poetry.lock"), nil
+	case slices.Contains(p.Project.Dynamic, "dependencies"):
+		return byBuilding("pyproject.toml"), nil
+	case installs.MatchString(read("setup.py")):
+		return byBuilding("setup.py"), nil
+	case installs.MatchString(read("setup.cfg")):
+		return byBuilding("setup.cfg"), nil
+	case read("Pipfile.lock") != "":
+		return source("Pipfile.lock", byPipenv, "Pipfile.lock"), nil
+	}
+	for _, one := range unread {
+		if _, err := os.Stat(filepath.Join(dir, one.File)); err == nil {
+			return nil, &one
+		}
+	}
+	return nil, nil
+}
+
+// poetryScript has Poetry's own library translate its requirements.
+const poetryScript = `import json, sys
+from poetry.core.factory import Factory
+package = Factory().create_poetry(sys.argv[1]).package
+print(json.dumps({"requires": [each.to_pep_508() for each in package.requires if not each.is_optional()], "python": str(package.python_constraint)}))`
+
+// foreign reads the packages of a project that uv does not read by itself. Files that uv needs for it are written to a directory.
+func (s *Source) foreign(ctx context.Context, t tool, to string) (r request, locked map[string]bool, err error) {
+	switch s.reader {
+	case byBuild:
+		wheel, err := t.build(ctx, s.dir, to)
+		if err != nil {
+			err = fmt.Errorf("the packages are known only when the project is built: %w; or write them to requirements.txt", err)
+		}
+		return request{text: filepath.ToSlash(wheel), without: wheel}, nil, err
+	case byPipenv:
+		return s.pipenv()
+	}
+	out, err := t.run(ctx, "", "run", "--no-project", "--isolated", "--no-python-downloads", "--with", "poetry-core", "python", "-c", poetryScript, s.dir)
+	if err != nil {
+		return r, nil, err
+	}
+	var said struct {
+		Requires []string
+		Python   string
+	}
+	if err := json.Unmarshal(out, &said); err != nil {
+		return r, nil, fmt.Errorf("poetry-core has not listed the packages: %w", err)
+	}
+	if said.Python != "*" {
+		s.needs = said.Python
+	}
+	r.text = strings.Join(said.Requires, "\n")
+	var lock struct {
+		Package []struct {
+			Name, Version string
+			Files         []struct{ Hash string }
+		}
+	}
+	if _, err := toml.DecodeFile(filepath.Join(s.dir, "poetry.lock"), &lock); errors.Is(err, fs.ErrNotExist) {
+		return r, nil, nil
+	} else if err != nil {
+		return r, nil, fmt.Errorf("read poetry.lock: %w", err)
+	}
+	locked, versions := map[string]bool{}, map[string][]string{}
+	for _, p := range lock.Package {
+		versions[p.Name] = append(versions[p.Name], p.Version)
+		for _, file := range p.Files {
+			locked[strings.TrimPrefix(file.Hash, "sha256:")] = true
+		}
+	}
+	var pins strings.Builder
+	for name, all := range versions {
+		if len(all) == 1 { // of several, each is for other versions of Python
+			fmt.Fprintf(&pins, "%s==%s\n", name, all[0])
+		}
+	}
+	file := filepath.Join(to, "poetry.lock.txt")
+	r.args = []string{"--constraints", file}
+	return r, locked, os.WriteFile(file, []byte(pins.String()), 0o600)
+}
+
+// pipenv reads Pipfile.lock, which has every package with its version.
+func (s *Source) pipenv() (r request, locked map[string]bool, err error) {
+	text, err := decode.File(filepath.Join(s.dir, s.From))
+	if err != nil {
+		return r, nil, err
+	}
+	var lock struct {
+		Default map[string]struct {
+			Version, Markers, Path, Git string
+			Extras, Hashes              []string
+		}
+	}
+	if err := json.Unmarshal([]byte(text), &lock); err != nil {
+		return r, nil, err
+	}
+	locked = map[string]bool{}
+	var lines strings.Builder
+	for name, p := range lock.Default {
+		if p.Version == "" {
+			return r, nil, fmt.Errorf("%s comes from %s, and only packages of a registry are read: build a wheel of it", name, cmp.Or(p.Path, p.Git, "elsewhere"))
+		}
+		fmt.Fprintf(&lines, "%s[%s]%s ; %s\n", name, strings.Join(p.Extras, ","), p.Version, cmp.Or(p.Markers, "python_version >= '3'"))
+		for _, hash := range p.Hashes {
+			locked[strings.TrimPrefix(hash, "sha256:")] = true
+		}
+	}
+	return request{text: lines.String(), args: []string{"--no-deps"}}, locked, nil
+}

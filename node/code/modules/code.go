@@ -1,0 +1,107 @@
+package modules
+
+import (
+	"context"
+	"errors"
+
+	"github.com/coflux-mesh/coflux/node/internal/panics"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/pyexec"
+)
+
+// deployedCode is code that is imported, or is being imported until ready is closed.
+type deployedCode struct {
+	ready       chan struct{}
+	environment []byte // of api.Code
+	users       int    // requests that try it, and the node itself while it waits for the import
+	cancel      func() // ends the import
+	abandoned   bool   // cancel was called because nothing waited for the import any more
+	// The rest is set before ready is closed.
+	discovery pyexec.Discovery
+	size      int64
+	err       error
+}
+
+func (c *deployedCode) isReady() bool {
+	select {
+	case <-c.ready:
+		return true
+	default:
+		return false
+	}
+}
+
+// use imports code, unless that is done or under way, and waits for the result. The import is ended if every ctx that waits for it has ended. The code
+// stays at least until release is called.
+func (d *deployments) use(ctx context.Context, code api.Code) (c *deployedCode, release func(), err error) {
+	name := state.CodeOf(code.Deployment, code.Bundle, code.Imports, code.Environment)
+	d.mu.Lock()
+	for c = d.codes[name]; c != nil && c.abandoned && !c.isReady(); c = d.codes[name] { // its process has not ended yet
+		d.mu.Unlock()
+		select {
+		case <-c.ready:
+		case <-ctx.Done():
+			return nil, nil, ctx.Err()
+		}
+		d.mu.Lock()
+	}
+	if c == nil {
+		if why := d.suspicion(name); why != "" {
+			d.mu.Unlock()
+			return nil, nil, &api.Error{Code: api.CodeImportFailed, Message: why}
+		}
+		loading, cancel := context.WithCancel(d.n.Life)
+		c = &deployedCode{ready: make(chan struct{}), environment: code.Environment, cancel: cancel}
+		d.codes[name] = c
+		d.n.work.Go(func() {
+			defer cancel()
+			d.load(loading, name, code, c)
+		})
+	}
+	c.users++
+	d.mu.Unlock()
+	release = func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if c.users--; c.users == 0 && !c.isReady() {
+			c.abandoned = true
+			c.cancel()
+		}
+	}
+	select {
+	case <-c.ready:
+		err = c.err
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if err != nil {
+		release()
+		return nil, nil, err
+	}
+	return c, release, nil
+}
+
+// load imports code and offers it.
+func (d *deployments) load(ctx context.Context, name string, code api.Code, c *deployedCode) {
+	view := d.n.Store.View()
+	end, err := d.takeovers.begin(name, isNew(view, d.n.ServedWorkspace(view), name))
+	if err == nil {
+		defer end()
+		bug := panics.Call(d.n.Log, "the deployed code "+name, func() { c.discovery, c.size, err = d.bring(ctx, name, code) })
+		err = errors.Join(err, bug)
+	}
+	c.err = err
+	d.mu.Lock()
+	if c.err != nil {
+		delete(d.codes, name)
+	}
+	d.mu.Unlock()
+	close(c.ready)
+	if c.err == nil {
+		d.takeovers.prove(name)
+		d.n.Log.Info("deployed code is served", "code", name)
+		d.n.declare()
+	}
+}

@@ -1,0 +1,298 @@
+package modules
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/code/bundle"
+	"github.com/coflux-mesh/coflux/node/code/environment"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/pyexec"
+)
+
+// The pauses before a node tries again to import deployed code that it could not import.
+const (
+	firstRetry = 5 * time.Second
+	lastRetry  = 10 * time.Minute
+)
+
+// deployments serve the code that was deployed in the node's workspace.
+type deployments struct {
+	n   *Modules
+	dir string // each code has a directory in it
+
+	takeovers *takeovers
+
+	preparing sync.Mutex // one environment at a time, as code may share one
+
+	mu       sync.Mutex // guards the rest
+	codes    map[string]*deployedCode
+	troubles map[string]*trouble // code that could not be imported
+}
+
+// trouble is the reason why a node cannot serve some code.
+type trouble struct {
+	why   string
+	again time.Time
+	pause time.Duration
+}
+
+// bring fetches a bundle, unpacks it, and lets Python import its modules.
+func (d *deployments) bring(ctx context.Context, name string, code api.Code) (found pyexec.Discovery, size int64, err error) {
+	if err := d.n.startPool(ctx); err != nil {
+		return found, 0, err
+	}
+	python, err := d.environment(ctx, code.Environment)
+	if err != nil {
+		return found, 0, err
+	}
+	content, size, err := d.n.Blobs.Open(ctx, code.Bundle)
+	if err != nil {
+		return found, 0, fmt.Errorf("the bundle cannot be read: %w", err)
+	}
+	defer content.Close()
+	dir := filepath.Join(d.dir, name)
+	// Other users of the machine have to know the name to find it.
+	if err := errors.Join(d.n.Disk.Room(true), os.RemoveAll(dir), os.MkdirAll(d.dir, 0o711)); err != nil {
+		return found, 0, fmt.Errorf("the bundle cannot be unpacked: %w", err)
+	}
+	if err := unpack(ctx, d.n.Disk, content, dir); err != nil {
+		return found, 0, fmt.Errorf("the bundle cannot be unpacked: %w", err)
+	}
+	found, err = d.n.Pool.Load(ctx, pyexec.Code{Name: name, Dir: dir, Path: bundle.SearchPath(dir), Python: python, Modules: code.Imports})
+	if err != nil {
+		_ = os.RemoveAll(dir) // the next try does it again
+	}
+	var failed *pyexec.ImportError
+	if errors.As(err, &failed) { // people know the files by their names in the project
+		failed.Reason = strings.ReplaceAll(failed.Reason, dir+"/", "")
+		failed.Traceback = strings.ReplaceAll(failed.Traceback, dir+"/", "")
+	}
+	return found, size, err
+}
+
+// environment makes the Python environment that code asks for, and gives its interpreter; "" if it asks for none.
+func (d *deployments) environment(ctx context.Context, spec []byte) (python string, err error) {
+	if spec == nil {
+		return "", nil
+	}
+	d.preparing.Lock()
+	defer d.preparing.Unlock()
+	ctx, done := d.n.Disk.WhileRoom(ctx)
+	defer done()
+	python, err = environment.Prepare(ctx, d.n.Pool.Interpreter(), d.n.Pool.User(), spec, d.environments(), d.fetchBlob)
+	if why := context.Cause(ctx); err != nil && errors.Is(why, blob.ErrFull) {
+		err = why
+	}
+	return python, err
+}
+
+// fetchBlob writes a blob to a new file.
+func (d *deployments) fetchBlob(ctx context.Context, key, path string) error {
+	content, _, err := d.n.Blobs.Open(ctx, key)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(file, content)
+	return errors.Join(err, file.Close())
+}
+
+// follow serves the code that the workspace needs: the current versions, and older ones that runs have begun with.
+func (d *deployments) follow(ctx context.Context) {
+	swept := false
+	for ctx.Err() == nil {
+		view := d.n.Store.View().Watching()
+		again := time.Minute
+		if workspace := d.n.ServedWorkspace(view); workspace != "" {
+			again = d.fetch(ctx, view, workspace)
+			d.drop(workspace)
+			if !swept && again == time.Minute { // all is served, so the rest was left by a crash
+				swept = true
+				d.sweep()
+			}
+		}
+		wait, cancel := context.WithTimeout(ctx, again)
+		_ = view.Changed().Wait(wait)
+		cancel()
+	}
+}
+
+// needed gives the code that the node has to serve. Only the deployments are watched: if a version is neither current nor in use, nothing new can
+// use it.
+func (d *deployments) needed(v *state.View, workspace string) map[string]api.Code {
+	needed := map[string]api.Code{}
+	var uses map[string]int
+	for deployment := range v.Deployments(workspace) {
+		if uses == nil {
+			uses = d.n.Store.View().CodeInUse(workspace)
+		}
+		for _, version := range deployment.Versions {
+			current := version.Number == deployment.Current().Number && len(deployment.Serves) > 0
+			if current || uses[version.Code] > 0 {
+				needed[version.Code] = api.Code{Deployment: deployment.Name, Bundle: version.BlobKey, Imports: version.Imports, Environment: version.Environment}
+			}
+		}
+	}
+	return needed
+}
+
+// fetch imports missing code, all at once, and gives the time until the next call.
+func (d *deployments) fetch(ctx context.Context, view *state.View, workspace string) time.Duration {
+	needed := d.needed(view, workspace)
+	again, news := time.Minute, false
+	defer func() {
+		if news {
+			d.n.declare()
+		}
+	}()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name, code := range needed {
+		c, t := d.codes[name], d.troubles[name]
+		switch {
+		case c != nil && c.isReady():
+		case c != nil:
+			again = min(again, firstRetry)
+		case t != nil && time.Now().Before(t.again):
+			again = min(again, time.Until(t.again))
+		case d.leaves(view, workspace, name, &again, &news):
+		default:
+			again = min(again, firstRetry)
+			d.n.work.Go(func() { d.try(ctx, name, code) })
+		}
+	}
+	for name := range d.troubles {
+		if _, still := needed[name]; !still {
+			delete(d.troubles, name)
+		}
+	}
+	return again
+}
+
+func (d *deployments) try(ctx context.Context, name string, code api.Code) {
+	_, release, err := d.use(ctx, code)
+	if err == nil {
+		release()
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	d.mu.Lock()
+	before := d.troubles[name]
+	failed := before != nil && before.pause > 0 // otherwise the node has not tried it
+	delete(d.troubles, name)
+	if err != nil {
+		t := &trouble{why: cannotServe + err.Error(), pause: firstRetry}
+		if failed {
+			t.pause = min(2*before.pause, lastRetry)
+		}
+		t.again = time.Now().Add(t.pause)
+		d.troubles[name] = t
+	}
+	d.mu.Unlock()
+	if err != nil && !failed {
+		d.n.Log.Error("deployed code cannot be served here; it is tried again", "code", name, "reason", err)
+	}
+	if err != nil || before != nil {
+		d.n.declare()
+	}
+}
+
+// drop removes code that nothing needs.
+func (d *deployments) drop(workspace string) {
+	dropped := false
+	d.mu.Lock()
+	needed := d.needed(d.n.Store.View(), workspace) // now: a request that has just ended may have made its code the current one
+	for name, c := range d.codes {
+		if _, still := needed[name]; still || c.users > 0 || !c.isReady() || !d.n.Pool.Unload(name) {
+			continue
+		}
+		delete(d.codes, name)
+		dropped = true
+		if err := os.RemoveAll(filepath.Join(d.dir, name)); err != nil {
+			d.n.Log.Warn("deployed code that nothing needs cannot be removed", "code", name, "error", err)
+		}
+	}
+	d.mu.Unlock()
+	d.takeovers.drop(func(code string) bool { _, is := needed[code]; return is })
+	if dropped {
+		d.n.declare()
+		d.sweep()
+	}
+}
+
+// sweep removes the Python environments that no code uses.
+func (d *deployments) sweep() {
+	if !d.preparing.TryLock() {
+		return // next time
+	}
+	defer d.preparing.Unlock()
+	var used []json.RawMessage
+	d.mu.Lock()
+	for _, c := range d.codes {
+		if c.environment != nil {
+			used = append(used, c.environment)
+		}
+	}
+	d.mu.Unlock()
+	if err := environment.Sweep(d.n.Pool.Interpreter(), d.n.Pool.User(), used, d.environments()); err != nil {
+		d.n.Log.Warn("Python environments that nothing needs cannot be removed", "error", err)
+	}
+}
+
+func (d *deployments) environments() string {
+	return filepath.Join(d.n.Dir, "scratch", "environments")
+}
+
+// targets gives the targets of all imported code.
+func (d *deployments) targets() (all []state.DeclaredTarget) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name, c := range d.codes {
+		if !c.isReady() {
+			continue
+		}
+		for _, t := range Declared(c.discovery) {
+			t.Code, t.Files = name, "" // the code says which ones
+			all = append(all, t)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b state.DeclaredTarget) int { return strings.Compare(a.Code, b.Code) })
+	return all
+}
+
+// tell adds the served code, and the reasons why other code is not served, to the manifest.
+func (d *deployments) tell(m *manifest) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	m.Troubles = map[string]string{}
+	for name, t := range d.troubles {
+		m.Troubles[name] = t.why
+	}
+	m.Suspects = d.takeovers.suspected(true)
+	counts := map[string]int{}
+	for _, c := range d.codes {
+		if c.isReady() {
+			for _, mod := range c.discovery.Modules {
+				counts[mod.Name] = max(counts[mod.Name], len(mod.Targets))
+			}
+		}
+	}
+	m.Deployed = counts
+}

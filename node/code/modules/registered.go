@@ -1,0 +1,196 @@
+package modules
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/internal/panics"
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/hashicorp/go-hclog"
+)
+
+// Manifests are the workflows that modules have, as they are registered: module -> name -> definition. A module that can
+// not be imported is not among them.
+func Manifests(d pyexec.Discovery) map[string]map[string]client.Definition {
+	out := map[string]map[string]client.Definition{}
+	of := func(module string) map[string]client.Definition {
+		if out[module] == nil {
+			out[module] = map[string]client.Definition{}
+		}
+		return out[module]
+	}
+	for _, mod := range d.Modules {
+		if mod.Error != "" && len(mod.Targets) == 0 {
+			continue
+		}
+		if mod.Error == "" {
+			of(mod.Name)
+		}
+		for _, t := range mod.Targets {
+			if t.Type != string(state.TypeWorkflow) || t.IsStub {
+				continue
+			}
+			of(t.Module)[t.Name] = definition(t)
+		}
+	}
+	return out
+}
+
+// manifests gives what is to be registered after a discovery. A module that cannot be imported stays as it was registered. before is what this start has
+// registered; some of its modules may be gone.
+func manifests(d pyexec.Discovery, before []scheduler.ModuleManifest) (out []scheduler.ModuleManifest, err error) {
+	modules, broken := Manifests(d), map[string]bool{}
+	for _, mod := range d.Modules {
+		broken[mod.Name] = mod.Error != ""
+	}
+	for _, m := range before {
+		if modules[m.Module] == nil && !broken[m.Module] {
+			modules[m.Module] = map[string]client.Definition{}
+		}
+	}
+	var failed []error
+	for _, name := range slices.Sorted(maps.Keys(modules)) {
+		m := scheduler.ModuleManifest{Module: name}
+		for _, flow := range slices.Sorted(maps.Keys(modules[name])) {
+			w, err := api.Registration(flow, modules[name][flow])
+			if err != nil {
+				failed = append(failed, fmt.Errorf("%s/%s: %w", name, flow, err))
+				continue
+			}
+			m.Workflows = append(m.Workflows, w)
+		}
+		out = append(out, m)
+	}
+	return out, errors.Join(failed...)
+}
+
+// checked makes a check refuse the targets for which it panics. Then the module is refused, and the node goes on.
+func checked(log hclog.Logger, check func(pyexec.Target) error) func(pyexec.Target) error {
+	return func(t pyexec.Target) (err error) {
+		bug := panics.Call(log, "the definition of "+t.Module+"/"+t.Name, func() { err = check(t) })
+		if bug != nil {
+			return fmt.Errorf("the node cannot read its definition, which is a bug: %w", bug)
+		}
+		return err
+	}
+}
+
+// registrable says why a workflow could not be registered, for example because its schedule is never due.
+func registrable(t pyexec.Target) error {
+	_ = declaredTarget(t, "") // it is called for each target later, where nothing would catch a panic
+	if t.Type != string(state.TypeWorkflow) || t.IsStub {
+		return nil
+	}
+	for _, p := range t.Parameters {
+		if t.Schedule != nil && p.Default == nil && !p.Optional {
+			return fmt.Errorf("it has a schedule, so its parameter %s needs a default", p.Name)
+		}
+	}
+	_, err := api.Registration(t.Name, definition(t))
+	return err
+}
+
+// definition is a workflow as the interface describes it.
+func definition(t pyexec.Target) client.Definition {
+	w := client.Definition{Parameters: []client.Parameter{}, WaitFor: append([]int{}, t.WaitFor...), Delay: int64(t.Delay), Recurrent: t.Recurrent, Timeout: int64(t.Timeout),
+		Requires: map[string][]string{}, Memo: bytes.Equal(t.Memo, []byte("true")), Instruction: client.OrNil(t.Instruction), Share: t.Share, Durable: t.Durable, Lease: int64(t.Lease), Priority: t.Priority, Schedule: t.Schedule, Watch: t.Watch, Trigger: t.Trigger}
+	maps.Copy(w.Requires, t.Requires)
+	for _, p := range t.Parameters {
+		w.Parameters = append(w.Parameters, client.Parameter{Name: p.Name, Default: p.Default, Annotation: p.Annotation, Optional: p.Optional, Schema: p.Schema})
+	}
+	if c := t.Cache; c != nil {
+		w.Cache = &client.Cache{Params: c.Params, MaxAge: (*int64)(c.MaxAgeMS), Namespace: client.OrNil(c.Namespace), Version: client.OrNil(c.Version)}
+	}
+	if l := t.Limits; l != nil {
+		w.Limits = &client.Limits{Memory: l.Memory, CPU: l.CPU, Files: l.Files}
+	}
+	if t.Defer != nil {
+		w.Defer = &client.Defer{Params: t.Defer.Params}
+	}
+	if r := t.Retries; r != nil {
+		w.Retries = &client.Retries{Limit: r.Limit, BackoffMin: int64(r.BackoffMinMS), BackoffMax: int64(r.BackoffMaxMS)}
+	}
+	return w
+}
+
+// Registering gives the manifests to register for what the modules offer now, nil for none. last has what this start has registered before, and is
+// updated.
+func Registering(log hclog.Logger, d pyexec.Discovery, last *[]scheduler.ModuleManifest) []scheduler.ModuleManifest {
+	all, err := manifests(d, *last)
+	if err != nil {
+		log.Error("some workflows are not registered", "error", err)
+	}
+	*last = all
+	return all
+}
+
+// AddOptions gives the requests that add the options to workflows which were registered by the first format: it kept them in the definitions alone.
+// A workflow that a node registers gets them anyway, but it may be submitted before, and some nodes register nothing.
+func AddOptions(v *state.View) (requests []scheduler.Request) {
+	type module struct{ workspace, name string }
+	done := map[module]bool{}
+	for row := range v.AllWorkflows() {
+		m := module{row.Workspace, row.Module}
+		if done[m] || hasOptions(row.Options) || !hasOptions(registered(row).Options) {
+			continue
+		}
+		done[m] = true
+		manifest := scheduler.ModuleManifest{Module: m.name}
+		for other := range v.ModuleWorkflows(m.workspace, m.name) {
+			manifest.Workflows = append(manifest.Workflows, registered(other))
+		}
+		requests = append(requests, &scheduler.RegisterManifests{Workspace: m.workspace, Modules: []scheduler.ModuleManifest{manifest}})
+	}
+	return requests
+}
+
+// hasOptions tells whether anything of the options is stored.
+func hasOptions(o state.Options) bool {
+	return !state.Equal(&state.Workflow{Options: o}, &state.Workflow{})
+}
+
+// registered reads a stored workflow as it was given when it was registered.
+func registered(row *state.Workflow) scheduler.WorkflowDefinition {
+	var d client.Definition
+	if err := json.Unmarshal(row.Definition, &d); err != nil {
+		return scheduler.WorkflowDefinition{Name: row.Name, Definition: row.Definition, Options: row.Options}
+	}
+	w, err := api.Registration(row.Name, d)
+	if err != nil { // its options were allowed once: it stays as it is, and the node that serves it says what is wrong
+		w.Options = row.Options
+	}
+	w.Name, w.Definition = row.Name, row.Definition
+	return w
+}
+
+// Log logs the targets of the modules that were just imported, and the errors of the others.
+func Log(log hclog.Logger, d pyexec.Discovery) {
+	for _, m := range d.Modules {
+		if !m.Fresh {
+			continue
+		}
+		for _, why := range m.Refused {
+			log.Warn("target is not served", "module", m.Name, "reason", why)
+		}
+		if m.Error != "" {
+			log.Error("module cannot be imported", "module", m.Name, "reason", m.Error, "still-serving", len(m.Targets))
+			if m.Traceback != "" {
+				log.Debug("traceback of the import", "module", m.Name, "traceback", m.Traceback)
+			}
+			continue
+		}
+		if len(m.Targets) == 0 {
+			log.Warn("module has no tasks and no workflows: "+client.WithoutTargets(m.Plain), "module", m.Name)
+			continue
+		}
+		log.Info("module served", "module", m.Name, "targets", len(m.Targets), "generation", d.Generation)
+	}
+}

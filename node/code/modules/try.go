@@ -1,0 +1,123 @@
+package modules
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"iter"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/code/environment"
+	"github.com/coflux-mesh/coflux/node/mesh/gossip"
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// TryCode implements api.Modules.
+func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, code api.Code) (modules []scheduler.ModuleManifest, size int64, release func(), err error) {
+	if err := mods.mayTry(workspace, code.Environment); err != nil {
+		return nil, 0, nil, err
+	}
+	c, release, err := mods.deployments.use(ctx, code)
+	if err != nil {
+		var failed *pyexec.ImportError
+		if errors.As(err, &failed) {
+			err = &api.Error{Code: api.CodeImportFailed, Message: err.Error(), Details: map[string]string{"traceback": failed.Traceback}}
+		}
+		return nil, 0, nil, err
+	}
+	modules, err = deployable(c.discovery)
+	if err != nil {
+		release()
+		return nil, 0, nil, err
+	}
+	return modules, c.size, release, nil
+}
+
+// mayTry refuses code that this node would not serve. The error names a node that would, if there is one.
+func (mods *Modules) mayTry(workspace *state.Workspace, spec json.RawMessage) error {
+	serves := mods.Pool != nil && mods.Pool.Interpreter().Executable != "" && mods.Project == workspace.Project && mods.Workspace == workspace.Name
+	if serves && installs(spec, mods.Pool.Interpreter().Release(), mods.Pool.Interpreter().Platform) {
+		return nil
+	}
+	var hosts []string
+	for member, m := range mods.serving(workspace) {
+		if !member.Self && installs(spec, m.Python, m.Platform) {
+			hosts = append(hosts, member.ID)
+		}
+	}
+	switch {
+	case len(hosts) > 0:
+		return &api.Error{Code: api.CodeImportFailed, Message: "this node does not run this code in the workspace " + workspace.Name, Hint: "ask another node", Ask: hosts[rand.IntN(len(hosts))]}
+	case serves:
+		return nil // it says why it cannot
+	}
+	return &api.Error{Code: api.CodeImportFailed, Message: "no node runs code of the workspace " + workspace.Name + " now, so nothing can try it",
+		Hint: "start a node with --workspace " + workspace.Name + " on a machine that has Python, or deploy to another workspace"}
+}
+
+// installs tells whether a node can make the environment of a deployment.
+func installs(spec json.RawMessage, python, platform string) bool {
+	var s environment.Spec
+	return spec == nil || json.Unmarshal(spec, &s) != nil || s.Fits(python, platform) // a damaged one is refused where it is made
+}
+
+// serving gives the live nodes with Python that serve a workspace.
+func (mods *Modules) serving(workspace *state.Workspace) iter.Seq2[gossip.Member, manifest] {
+	return func(yield func(gossip.Member, manifest) bool) {
+		for member, m := range mods.inWorkspace(workspace) {
+			if member.State == gossip.Alive && !yield(member, m) {
+				return
+			}
+		}
+	}
+}
+
+// inWorkspace also gives those that have not answered for some seconds.
+func (mods *Modules) inWorkspace(workspace *state.Workspace) iter.Seq2[gossip.Member, manifest] {
+	return func(yield func(gossip.Member, manifest) bool) {
+		manifests := mods.Gossip.Manifests()
+		for _, member := range mods.Gossip.Members() {
+			m, err := decodeManifest(manifests[member.ID])
+			if err == nil && member.State != gossip.Gone && m.Python != "" && m.Project == workspace.Project && m.Workspace == workspace.Name && !yield(member, m) {
+				return
+			}
+		}
+	}
+}
+
+// deployable gives the manifests of the modules in which tasks and workflows were found.
+func deployable(d pyexec.Discovery) ([]scheduler.ModuleManifest, error) {
+	var plain []string
+	for _, m := range d.Modules {
+		if len(m.Refused) > 0 {
+			return nil, &api.Error{Code: api.CodeImportFailed, Message: m.Refused[0]}
+		}
+		plain = append(plain, m.Plain...)
+	}
+	if len(Declared(d)) == 0 {
+		return nil, &api.Error{Code: api.CodeImportFailed, Message: "the modules have no tasks and no workflows", Hint: client.WithoutTargets(plain)}
+	}
+	modules, err := manifests(d, nil)
+	if err != nil {
+		return nil, &api.Error{Code: api.CodeImportFailed, Message: err.Error()}
+	}
+	for _, t := range Declared(d) {
+		if !slices.ContainsFunc(modules, func(m scheduler.ModuleManifest) bool { return m.Module == t.Module }) {
+			modules = append(modules, scheduler.ModuleManifest{Module: t.Module})
+		}
+	}
+	return modules, nil
+}
+
+// CodeHosts implements api.Modules.
+func (mods *Modules) CodeHosts(workspace *state.Workspace, code string) (hosts []api.CodeHost) {
+	for member, m := range mods.serving(workspace) {
+		hosts = append(hosts, api.CodeHost{ID: member.ID, Name: member.Name, Trouble: m.Troubles[code]})
+	}
+	return hosts
+}

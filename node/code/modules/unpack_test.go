@@ -1,0 +1,40 @@
+package modules
+
+import (
+	"archive/tar"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/storage/disk"
+	"github.com/klauspost/compress/zstd"
+)
+
+// A bundle of endless zeros is unpacked only until the disk is full, and nothing of it stays.
+func TestABundleCannotFillTheDisk(t *testing.T) {
+	t.Parallel()
+	read, write := io.Pipe()
+	go func() {
+		zip, err := zstd.NewWriter(write)
+		if err != nil {
+			t.Error(err)
+		}
+		to := tar.NewWriter(zip)
+		_ = to.WriteHeader(&tar.Header{Name: "zeros", Typeflag: tar.TypeReg, Size: 1 << 40}) // until the reader has gone
+		for block := make([]byte, 1<<16); err == nil; {
+			_, err = to.Write(block)
+		}
+	}()
+	dir := filepath.Join(t.TempDir(), "code")
+	d := &disk.Disk{Reserve: 80, Free: func() (int64, error) { return 0, nil }}
+	if err := unpack(t.Context(), d, read, dir); !errors.Is(err, blob.ErrFull) {
+		t.Errorf("it ended with %v", err)
+	}
+	read.Close()
+	if left, err := os.ReadDir(filepath.Dir(dir)); err != nil || len(left) > 0 {
+		t.Errorf("left behind: %v %v", left, err)
+	}
+}

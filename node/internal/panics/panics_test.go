@@ -1,0 +1,37 @@
+package panics
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit"
+)
+
+// If a request of another node panics, its answer breaks off and the log has the stack. An answer that breaks off on purpose is no bug.
+func TestPanicAtARequest(t *testing.T) {
+	for _, c := range []struct {
+		with any
+		want bool
+	}{{"planted", true}, {http.ErrAbortHandler, false}} {
+		log, said := testkit.Logger()
+		server := httptest.NewServer(Handler(log, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = w.Write(make([]byte, 100_000)) // more than is sent at once
+			panic(c.with)
+		})))
+		rep, err := http.Get(server.URL + "/v1/load")
+		if err == nil {
+			_, err = io.Copy(io.Discard, rep.Body)
+			_ = rep.Body.Close()
+		}
+		server.Close()
+		if err == nil {
+			t.Errorf("%v: the answer looks whole", c.with)
+		}
+		if text := said.String(); strings.Contains(text, "TestPanicAtARequest") != c.want || strings.Contains(text, "/v1/load") != c.want {
+			t.Errorf("%v: the log has %s", c.with, text)
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package keys
+
+import (
+	"crypto/tls"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/coflux-mesh/coflux/consensus/trust"
+	"github.com/coflux-mesh/coflux/node/text/decode"
+)
+
+// ForClients makes a listener on which clients speak HTTPS. Only the proxies at the given addresses speak plain HTTP. The files have the certificate of
+// the operator; without them, the node shows the certificate of the mesh.
+func (r *Ring) ForClients(ln net.Listener, proxies []string, certFile, keyFile string, log hclog.Logger) (net.Listener, error) {
+	certs := &clientCertificates{mesh: r.identities, certFile: certFile, keyFile: keyFile, log: log}
+	if certFile != "" {
+		if err := certs.reload(); err != nil {
+			return nil, fmt.Errorf("the certificate for clients cannot be used: %w; check --tls-cert and --tls-key", err)
+		}
+	}
+	return &securedListener{Listener: ln, proxies: proxies, config: certs.config()}, nil
+}
+
+// securedListener accepts clients with TLS, and proxies without.
+type securedListener struct {
+	net.Listener
+	config  *tls.Config
+	proxies []string
+}
+
+func (l *securedListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil || isProxy(l.proxies, conn.RemoteAddr().String()) {
+		return conn, err
+	}
+	return tls.Server(conn, l.config), nil // the server shakes hands, within the time that it has for a request's header
+}
+
+func isProxy(proxies []string, remote string) bool {
+	at, err := netip.ParseAddrPort(remote)
+	return err == nil && slices.ContainsFunc(proxies, func(p string) bool {
+		ip, err := netip.ParseAddr(p)
+		return err == nil && ip.Unmap() == at.Addr().Unmap().WithZone("")
+	})
+}
+
+// BehindProxy sets the address of a request to that of the client for which a proxy sends it. It ignores the header of other senders.
+func BehindProxy(proxies []string, next http.Handler) http.Handler {
+	if len(proxies) == 0 {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if isProxy(proxies, r.RemoteAddr) {
+			said := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
+			if ip, err := netip.ParseAddr(strings.TrimSpace(said[len(said)-1])); err == nil { // earlier ones are claims of the client
+				r.RemoteAddr = netip.AddrPortFrom(ip, 0).String()
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// clientCertificates are the certificates that a node shows its clients: that of the operator, if there is one. Clients that know the mesh by its
+// fingerprint get the certificate of the mesh.
+type clientCertificates struct {
+	mesh              *identities
+	certFile, keyFile string
+	log               hclog.Logger
+
+	mu     sync.Mutex // guards the rest
+	loaded *tls.Certificate
+	stamp  string // of the files when they were read
+}
+
+// config takes TLS 1.2, too, because clients on older systems have nothing newer.
+func (c *clientCertificates) config() *tls.Config {
+	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetCertificate: c.get}
+}
+
+func (c *clientCertificates) get(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	if c.certFile == "" || slices.Contains(hello.SupportedProtos, trust.ClientProtocol) {
+		return c.mesh.asked(hello)
+	}
+	if err := c.reload(); err != nil {
+		c.log.Error("the changed certificate for clients cannot be used, and the old one stays in use", "file", c.certFile, "error", err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.loaded, nil
+}
+
+// reload reads the files if they have changed. Files that cannot be read are not read again before they change.
+func (c *clientCertificates) reload() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	stamp := ""
+	for _, file := range []string{c.certFile, c.keyFile} {
+		if info, err := os.Stat(file); err == nil {
+			stamp += fmt.Sprintln(info.ModTime().UnixNano(), info.Size())
+		}
+	}
+	if c.loaded != nil && stamp == c.stamp {
+		return nil
+	}
+	c.stamp = stamp
+	chain, err := decode.File(c.certFile)
+	if err != nil {
+		return err
+	}
+	key, err := decode.File(c.keyFile)
+	if err != nil {
+		return err
+	}
+	cert, err := tls.X509KeyPair([]byte(chain), []byte(key))
+	if err != nil {
+		return err
+	}
+	c.loaded = &cert
+	return nil
+}

@@ -1,0 +1,208 @@
+package keys
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"syscall"
+
+	"github.com/coflux-mesh/coflux/consensus"
+	"github.com/coflux-mesh/coflux/consensus/logstore"
+	"github.com/coflux-mesh/coflux/consensus/transport"
+	"github.com/coflux-mesh/coflux/node/text/decode"
+)
+
+// SecretFile is the file with the secret of the mesh, in the data directory of a node, and in the directory that the nodes of one user share.
+const SecretFile = "mesh-secret"
+
+// SecretVariable is the environment variable that gives a node the secret of its mesh.
+const SecretVariable = "COFLUX_MESH_SECRET"
+
+func read(file string) (s transport.Secrets, err error) {
+	text, err := decode.File(file)
+	if err != nil {
+		return s, fmt.Errorf("the secret of the mesh cannot be read: %w", err)
+	}
+	if s, err = transport.ParseSecrets(text); err != nil {
+		err = fmt.Errorf("the file %s cannot be used: %w", file, err)
+	}
+	return s, err
+}
+
+// keep writes the secrets to a file that only its owner can read, unless they are there already.
+func keep(file string, s transport.Secrets) error {
+	if old, err := read(file); err == nil && old.Text() == s.Text() {
+		return nil
+	}
+	tmp, err := write(filepath.Dir(file), s)
+	if err == nil {
+		err = os.Rename(tmp, file)
+	}
+	if err == nil {
+		err = logstore.SyncDir(filepath.Dir(file)) // a node that forgot a step of a replacement could be locked out
+	}
+	if err != nil {
+		return fmt.Errorf("the secret of the mesh cannot be kept: %w", err)
+	}
+	return nil
+}
+
+// write writes the secrets to a new file, which has mode 0600.
+func write(dir string, s transport.Secrets) (string, error) {
+	tmp, err := os.CreateTemp(dir, ".new-*")
+	if err != nil {
+		return "", err
+	}
+	_, err = tmp.WriteString(s.Text())
+	if err = errors.Join(err, tmp.Sync(), tmp.Close()); err != nil {
+		os.Remove(tmp.Name())
+	}
+	return tmp.Name(), err
+}
+
+// WriteKeys writes the secret of a mesh, its first token and the certificate of its authority into a directory, and returns the files.
+// The mesh is that of the node with a data directory, or a new one.
+func WriteKeys(out, dataDir string) (files []string, err error) {
+	secrets := transport.Only(transport.NewSecret())
+	if dataDir != "" {
+		if secrets, err = read(filepath.Join(dataDir, SecretFile)); err != nil {
+			return nil, err
+		}
+	}
+	authority, err := secrets.Now.Authority()
+	if err != nil {
+		return nil, err
+	}
+	admin, err := FirstToken(secrets.Now)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(out, 0o700); err != nil {
+		return nil, fmt.Errorf("the keys cannot be written: %w", err)
+	}
+	for _, f := range []struct {
+		name string
+		text []byte
+		mode fs.FileMode
+	}{{SecretFile, []byte(secrets.Text()), 0o600}, {"admin-token", []byte(admin.Text() + "\n"), 0o600}, {"ca.pem", authority.PEM(), 0o644}} {
+		path := filepath.Join(out, f.name)
+		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, f.mode)
+		if err == nil {
+			_, err = file.Write(f.text)
+			err = errors.Join(err, file.Close())
+		}
+		if err != nil {
+			return nil, fmt.Errorf("the keys cannot be written: %w", err)
+		}
+		files = append(files, path)
+	}
+	return files, nil
+}
+
+// Adopt gives a stopped node the secret in a file, which all nodes of its mesh get. The former ones still open what was encrypted with them.
+func Adopt(dataDir, file string) error {
+	given, err := read(file)
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat(filepath.Join(dataDir, "lineage")); err != nil {
+		return fmt.Errorf("%s is not the data directory of a node: check --data-dir", dataDir)
+	}
+	dir, err := consensus.OpenDir(dataDir)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	kept := filepath.Join(dir.Path(), SecretFile)
+	former, err := read(kept)
+	if errors.Is(err, fs.ErrNotExist) {
+		return keep(kept, given)
+	}
+	if err != nil {
+		return err
+	}
+	for _, one := range former.All() {
+		if !slices.Contains(given.All(), one) {
+			given.Past = append(given.Past, one)
+		}
+	}
+	return keep(kept, given)
+}
+
+// userSecretDirs are the directories in which the nodes of this user look for their common secret. The home directory is that of the system's list of
+// users, because HOME may be missing and differs under sudo. A user without one has a directory in /tmp.
+func userSecretDirs() []string {
+	var dirs []string
+	if u, err := user.Current(); err == nil {
+		if info, err := os.Stat(u.HomeDir); err == nil && info.IsDir() {
+			dirs = append(dirs, filepath.Join(u.HomeDir, ".config", "coflux"))
+		}
+	}
+	return append(dirs, filepath.Join("/tmp", "coflux-"+strconv.Itoa(os.Geteuid())))
+}
+
+// userSecret returns the secret in the first directory that can be used. The first node makes it.
+func userSecret(dirs []string) (s transport.Secret, err error) {
+	for _, dir := range dirs {
+		if err = os.MkdirAll(dir, 0o700); err != nil {
+			continue
+		}
+		file := filepath.Join(dir, SecretFile)
+		if _, err = os.Lstat(file); errors.Is(err, fs.ErrNotExist) {
+			var tmp string
+			if tmp, err = write(dir, transport.Only(transport.NewSecret())); err != nil {
+				continue
+			}
+			err = os.Link(tmp, file) // fails if another node was faster
+			os.Remove(tmp)
+			if err != nil && !errors.Is(err, fs.ErrExist) {
+				continue
+			}
+		}
+		if err := ownedAlone(dir, file); err != nil {
+			return s, err
+		}
+		found, err := read(file)
+		return found.Now, err
+	}
+	return s, fmt.Errorf("there is no place for the secret that the nodes of one user share on loopback; set %s to the output of 'openssl rand -hex 32' for all of them: %w", SecretVariable, err)
+}
+
+// sharesUserSecret tells whether a secret is the one that userSecret gives.
+func sharesUserSecret(s transport.Secret, dirs []string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool {
+		found, err := read(filepath.Join(dir, SecretFile))
+		return err == nil && found.Now == s
+	})
+}
+
+// ownedAlone refuses files and directories that another user could have made or could read.
+func ownedAlone(paths ...string) error {
+	for _, path := range paths {
+		link, err := os.Lstat(path) // it may be a link of this user's
+		if err != nil {
+			return fmt.Errorf("the secret of the mesh cannot be read: %w", err)
+		}
+		info, err := os.Stat(path)
+		if err != nil {
+			return fmt.Errorf("the secret of the mesh cannot be read: %w", err)
+		}
+		mine := func(i fs.FileInfo) bool {
+			owner, ok := i.Sys().(*syscall.Stat_t)
+			return ok && int(owner.Uid) == os.Geteuid()
+		}
+		others := fs.FileMode(0o077)
+		if info.IsDir() {
+			others = 0o022
+		}
+		if !mine(link) || !mine(info) || info.Mode()&others != 0 {
+			return fmt.Errorf("%s holds the secret of this user's nodes, but other users may change or read it, or it is not this user's: remove it, or set %s", path, SecretVariable)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,101 @@
+package members
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/mesh/gossip"
+	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/google/go-cmp/cmp"
+)
+
+func textsOf(faults []wire.Fault) (texts []string) {
+	for _, f := range faults {
+		texts = append(texts, f.Text)
+	}
+	return texts
+}
+
+func TestWrongClocks(t *testing.T) {
+	t.Parallel()
+	const ask = ": let that machine ask a time server"
+	for name, tt := range map[string]struct {
+		ahead []time.Duration // of b, c, ...
+		want  []string
+	}{
+		"alone":                {},
+		"all right":            {ahead: []time.Duration{time.Second, -time.Second}},
+		"one is ahead":         {ahead: []time.Duration{2 * time.Hour, 0}, want: []string{"the clock of b is 2 hours ahead of those of most nodes" + ask}},
+		"this one is behind":   {ahead: []time.Duration{time.Minute, time.Minute}, want: []string{"the clock of a is 60 seconds behind those of most nodes" + ask}},
+		"two, so who is right": {ahead: []time.Duration{-5 * time.Minute}, want: []string{"the clocks of a and b differ by 5 minutes: let both ask a time server"}},
+		"a year":               {ahead: []time.Duration{400 * 24 * time.Hour, 0}, want: []string{"the clock of b is 400 days ahead of those of most nodes" + ask}},
+	} {
+		answers := []answer{{Member: gossip.Member{ID: "z", Name: "z"}, ahead: time.Hour}} // did not answer
+		for i, ahead := range tt.ahead {
+			id := string(rune('b' + i))
+			answers = append(answers, answer{Member: gossip.Member{ID: id, Name: id}, here: true, ahead: ahead})
+		}
+		if diff := cmp.Diff(tt.want, textsOf(wrongClocks("a", "a", answers))); diff != "" {
+			t.Errorf("%s: %s", name, diff)
+		}
+	}
+}
+
+func TestBlockedPorts(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	answers := func(state gossip.State, here bool) []answer {
+		return []answer{{here: here, Member: gossip.Member{ID: "b", Name: "b", State: state, Since: now.Add(-faultLasts), PeerAddr: "10.0.0.2:7947", GossipAddr: "10.0.0.2:7946"}}}
+	}
+	if found := blockedUDP(answers(gossip.Suspect, true), now); len(found) != 1 || !strings.Contains(found[0].Text, "let UDP through to 10.0.0.2:7946") {
+		t.Errorf("suspected, but there: %v", found)
+	}
+	if found := append(blockedUDP(answers(gossip.Suspect, false), now), blockedUDP(answers(gossip.Alive, true), now)...); found != nil {
+		t.Errorf("silent, or alive: %v", found)
+	}
+	f := &Faults{}
+	for i, tt := range []struct {
+		after time.Duration
+		here  bool
+		want  []string
+	}{
+		{0, false, nil}, {faultLasts, false, []string{"a gets no answer from b at 10.0.0.2:7947: let TCP through to that port"}}, {0, true, nil}, {faultLasts, false, nil},
+	} {
+		now = now.Add(tt.after)
+		if diff := cmp.Diff(tt.want, textsOf(f.silent("a", answers(gossip.Alive, tt.here), now))); diff != "" {
+			t.Errorf("look %d: %s", i, diff)
+		}
+	}
+}
+
+func TestSameNames(t *testing.T) {
+	t.Parallel()
+	var members []gossip.Member
+	for i, name := range strings.Fields("db db web gone gone") {
+		m := gossip.Member{ID: fmt.Sprint("N", i), Name: name, State: gossip.Alive}
+		if i == 3 {
+			m.State = gossip.Gone
+		}
+		members = append(members, m)
+	}
+	found := sameNames(members)
+	if len(found) != 1 || !strings.Contains(found[0].Text, "2 nodes are named db (N0, N1), and what requires node:db runs") {
+		t.Errorf("%v", found)
+	}
+}
+
+func TestOldTimeZones(t *testing.T) {
+	t.Parallel()
+	node := func(name, version string) answer {
+		return answer{Member: gossip.Member{ID: name, Name: name}, zones: version}
+	}
+	if found := oldTimeZones([]answer{node("unknown", ""), node("a", "2026f"), node("b", "2026f")}); len(found) > 0 {
+		t.Error(found)
+	}
+	found := oldTimeZones([]answer{node("a", "2026f"), node("b", "2027a"), node("unknown", "")})
+	if len(found) != 1 || found[0].Node != "a" || !strings.Contains(found[0].Text, "2026f, but b has 2027a") {
+		t.Error(found)
+	}
+}

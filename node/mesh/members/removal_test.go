@@ -1,0 +1,63 @@
+package members
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/mesh/gossip"
+	"github.com/coflux-mesh/coflux/node/testkit"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// Whether only a dead node has some values is not looked for at each turn. The answer holds through a change of the leader.
+func TestAMissedValueIsNotForgotten(t *testing.T) {
+	t.Parallel()
+	n := &Removal{}
+	n.removals.looks = map[string]lostOne{"N": {"a value is missing", time.Now()}}
+	n.removals.waits = map[string]string{} // this node did not lead for a moment
+	if why := n.onlyThere(t.Context(), "N"); why != "a value is missing" {
+		t.Errorf("the node may go: %q", why)
+	}
+}
+
+// The member table says which nodes hold data. Blobs to which a node's logs may refer stay until it is back, was removed, or has been away for a day.
+func TestMembersThatBlobsWaitFor(t *testing.T) {
+	t.Parallel()
+	store := state.New()
+	now, since := time.UnixMilli(1_800_000_000_000), map[string]time.Time{}
+	look := func(alive ...string) []string {
+		t.Helper()
+		var members []gossip.Member
+		for _, id := range alive {
+			members = append(members, gossip.Member{ID: id, Name: "name of " + id})
+		}
+		testkit.Decide(t, store, now, append(sightings(store.View(), members), unheard(store.View(), alive, since, now)...)...)
+		return missed(store.View(), alive, now.UnixMilli())
+	}
+	want := func(what string, got []string, ids ...string) {
+		t.Helper()
+		if !slices.Equal(got, ids) {
+			t.Errorf("%s: %v are waited for, want %v", what, got, ids)
+		}
+	}
+	want("all are there", look("a", "b", "c"))
+	want("one has just gone", look("a", "b"), "c")
+	now = now.Add(awayAfter)
+	want("it is noted", look("a", "b"), "c")
+	if away := store.View().Member("c").AwaySince; away != now.UnixMilli() {
+		t.Errorf("away since %d", away)
+	}
+	now = now.Add(awayFor - time.Second)
+	clear(since) // another leader
+	want("not a day yet", look("a", "b"), "c")
+	now = now.Add(time.Second)
+	want("a day", look("a", "b"))
+	want("it is back", look("a", "b", "c"))
+	want("it has gone again", look("a", "b"), "c")
+	now = now.Add(awayAfter)
+	look("a", "b")
+	testkit.Decide(t, store, now, &scheduler.RemoveMember{ID: "c"})
+	want("it was removed", look("a", "b"))
+}

@@ -1,0 +1,111 @@
+package peers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/storage/blob/maintenance"
+)
+
+const pathBlob = "/v1/blob/" // GET, PUT a blob by key
+
+// ServeBlobs gives the routes for the blobs on the disk of this node.
+func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
+	lacked := func(lacked func(context.Context, []string) ([]string, error)) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			var keys []string
+			if decode(w, r, 1<<20, &keys) {
+				missing, err := lacked(r.Context(), keys)
+				answer(w, missing, err)
+			}
+		}
+	}
+	return Routes{
+		"GET " + pathBlob + "{key}": func(w http.ResponseWriter, r *http.Request) {
+			body, size, err := local.Offer(r.Context(), r.PathValue("key"))
+			if err != nil {
+				blobError(w, err)
+				return
+			}
+			defer body.Close()
+			w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
+			_, _ = io.Copy(w, body) // the other side notices a short body by its hash
+		},
+		"PUT " + pathBlob + "{key}": func(w http.ResponseWriter, r *http.Request) {
+			if err := local.PutKey(r.Context(), r.PathValue("key"), r.Body); err != nil {
+				blobError(w, err)
+			}
+		},
+		"POST " + maintenance.PathMissing: lacked(local.Missing),
+		"POST " + maintenance.PathHold:    lacked(local.Hold),
+		"GET " + maintenance.PathUnleased: jobs.ServeUnleased,
+		"GET " + maintenance.PathLogged:   jobs.ServeLogged,
+		"POST " + maintenance.PathCollect: func(w http.ResponseWriter, r *http.Request) {
+			var c maintenance.Collection
+			if decode(w, r, 1<<20, &c) {
+				removed, err := jobs.Remove(r.Context(), c)
+				answer(w, removed, err)
+			}
+		},
+	}
+}
+
+func blobError(w http.ResponseWriter, err error) {
+	code := http.StatusInternalServerError
+	switch {
+	case errors.Is(err, blob.ErrNotFound):
+		code = http.StatusNotFound
+	case errors.Is(err, blob.ErrBadKey), errors.Is(err, blob.ErrHashMismatch):
+		code = http.StatusBadRequest
+	case errors.Is(err, blob.ErrFull):
+		code = http.StatusInsufficientStorage
+	}
+	http.Error(w, err.Error(), code)
+}
+
+// Blobs copies blobs between nodes.
+type Blobs struct {
+	*Client
+	Self   string
+	Others func() []string // the ids of the other live nodes
+	Voters func() int      // how many nodes vote
+}
+
+var _ blob.Peers = Blobs{}
+
+// Live are the ids of the live nodes, this one included.
+func (b Blobs) Live() []string { return append(b.Others(), b.Self) }
+
+// VotersMajority is the number of nodes that keep what is committed.
+func (b Blobs) VotersMajority() int { return b.Voters()/2 + 1 }
+
+// Put copies a blob to a node.
+func (b Blobs) Put(ctx context.Context, node, key string, open func() (io.ReadCloser, error)) error {
+	body, err := open()
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	answer, err := b.do(ctx, http.MethodPut, node, pathBlob+key, nil, body)
+	if errors.Is(err, errNoRoom) {
+		return fmt.Errorf("%w there: %w", blob.ErrFull, err)
+	}
+	if err != nil {
+		return err
+	}
+	return answer.Close()
+}
+
+// Get fetches a blob from a node.
+func (b Blobs) Get(ctx context.Context, node, key string) (io.ReadCloser, error) {
+	body, err := b.Client.Get(ctx, node, pathBlob+key, nil)
+	if errors.Is(err, errAbsent) {
+		err = blob.ErrNotFound
+	}
+	return body, err
+}

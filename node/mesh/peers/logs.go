@@ -1,0 +1,45 @@
+package peers
+
+import (
+	"encoding/json"
+	"net/http"
+
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+	"github.com/coflux-mesh/coflux/node/telemetry/logs"
+	"github.com/coflux-mesh/coflux/node/wire"
+)
+
+// The paths at which nodes ask each other for log lines and metrics.
+const (
+	PathLogs        = "/v1/logs" // POST a query of the node's journal
+	PathKeepLogs    = "/v1/keep" // POST lines for the node's journal
+	PathMetrics     = "/v1/metrics"
+	PathKeepMetrics = "/v1/keep-metrics"
+)
+
+// ServeLogs gives the routes of a journal: queries, and lines of other nodes that it is to keep.
+func ServeLogs(m *logs.Journals, query, keep string) Routes {
+	return Routes{
+		"POST " + query: func(w http.ResponseWriter, r *http.Request) {
+			var q journal.Query
+			if !decode(w, r, 1<<20, &q) {
+				return
+			}
+			page, err := m.Local(r.Context(), q)
+			if err != nil {
+				http.Error(w, err.Error(), http.StatusInternalServerError)
+				return
+			}
+			_ = json.NewEncoder(w).Encode(page) // a client that is gone asks again
+		},
+		"POST " + keep: func(w http.ResponseWriter, r *http.Request) {
+			var b logs.Batch
+			if !decode(w, r, wire.MaxMessage, &b) {
+				return
+			}
+			if err := m.Keep(r.Context(), b); err != nil { // the lines are on the disk before the answer
+				http.Error(w, err.Error(), http.StatusInsufficientStorage)
+			}
+		},
+	}
+}

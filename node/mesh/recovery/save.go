@@ -1,0 +1,179 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/mesh/peers"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/storage/backup"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/hashicorp/go-hclog"
+	"github.com/oklog/ulid/v2"
+)
+
+const (
+	// holdAgain is how long before the end of a lease it is renewed.
+	holdAgain = blob.Lease / 4
+	// backupTries is how often a save begins again because blobs were removed meanwhile.
+	backupTries = 3
+)
+
+// Saver makes backups of a mesh that works.
+type Saver struct {
+	Store   *state.Store
+	Router  *peers.Router
+	Blobs   Blobs
+	Named   func(ctx context.Context, v *state.View, nodes []string) (map[string]bool, error) // maintenance.Jobs.Named
+	Archive *archive.Reader
+	Cluster func() string // the id of the mesh
+	Version string        // of this program
+	Scratch string        // a directory for temporary files
+	Log     hclog.Logger
+}
+
+// Blobs reads the blobs of the mesh, and leases them.
+type Blobs interface {
+	Open(ctx context.Context, key string) (io.ReadCloser, int64, error)
+	Hold(ctx context.Context, keys []string) error
+}
+
+// Save writes the state with everything that was committed before the call, and the blobs that it names, except for those of the base. The mesh works on
+// meanwhile, and removes none of these blobs until they are written.
+func (s *Saver) Save(ctx context.Context, w io.Writer, q api.BackupQuery) error {
+	without := map[string]bool{}
+	if q.Without != "" {
+		keys, err := s.Archive.References(ctx, q.Without)
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			without[key] = true
+		}
+	}
+	frozen, view, keys, err := s.heldState(ctx)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		for clock.Pause(ctx, holdAgain) {
+			if err := s.Blobs.Hold(ctx, keys); err != nil && ctx.Err() == nil {
+				s.Log.Warn("blobs of a backup that is being written may go", "error", err)
+			}
+		}
+	}()
+	info := infoOf(view)
+	info.Base, info.BaseName, info.ClusterID, info.Version = q.Base, q.BaseName, s.Cluster(), s.Version
+	keep := func(key string) bool { return !without[key] }
+	return writeBackup(ctx, w, backupParts{info: info, state: frozen, keys: keys, holds: keep, open: s.Blobs.Open, scratch: s.Scratch})
+}
+
+// backupParts are the parts of a backup.
+type backupParts struct {
+	info    backup.Info
+	state   *state.Frozen
+	keys    []string              // of all blobs that the state names
+	holds   func(key string) bool // whether the backup holds a blob itself
+	open    func(ctx context.Context, key string) (io.ReadCloser, int64, error)
+	scratch string // a directory for a temporary file
+}
+
+// writeBackup writes one. When it returns, it writes nothing more to w.
+func writeBackup(ctx context.Context, w io.Writer, p backupParts) error {
+	out, err := backup.NewWriter(w, p.info)
+	if err != nil {
+		return err
+	}
+	if err = writeState(out, p.state, p.scratch); err == nil {
+		err = out.Keys(p.keys)
+	}
+	for _, key := range p.keys {
+		if err == nil && p.holds(key) {
+			err = writeBlob(ctx, out, key, p.open)
+		}
+	}
+	if err != nil {
+		out.Abort()
+		return err
+	}
+	return out.Close()
+}
+
+// heldState is the state as it is now, and the keys of all blobs that it names, which are held.
+func (s *Saver) heldState(ctx context.Context) (*state.Frozen, *state.View, []string, error) {
+	for try := 1; ; try++ {
+		if _, err := s.Router.Linear(ctx); err != nil {
+			return nil, nil, nil, err
+		}
+		frozen := s.Store.Freeze()
+		view := frozen.View()
+		named, err := s.Named(ctx, view, nil)
+		keys := slices.Sorted(maps.Keys(named))
+		if err == nil {
+			err = s.Blobs.Hold(ctx, keys)
+		}
+		if err == nil || try == backupTries || !errors.Is(err, blob.ErrNotFound) {
+			return frozen, view, keys, err
+		}
+	}
+}
+
+// infoOf describes a state.
+func infoOf(v *state.View) backup.Info {
+	info := backup.Info{ID: ulid.Make().String(), Index: v.Index(), SavedAt: time.Now().UnixMilli()}
+	for row := range v.Rows() {
+		switch row := row.(type) {
+		case *state.Workspace:
+			info.Workspaces++
+		case *state.Run:
+			info.Runs++
+		case *state.Pack:
+			info.PackedRuns += row.Count()
+		case *state.Asset:
+			info.Assets++
+		case *state.Secret:
+			info.Secrets++
+		}
+	}
+	return info
+}
+
+// writeState writes the tables by way of a file, because their size comes first.
+func writeState(out *backup.Writer, frozen *state.Frozen, scratch string) error {
+	f, err := os.CreateTemp(scratch, ".backup-*")
+	if err != nil {
+		return fmt.Errorf("write the state: %w", err)
+	}
+	defer f.Close()
+	if err := os.Remove(f.Name()); err != nil { // it goes with the last handle
+		return fmt.Errorf("write the state: %w", err)
+	}
+	size, err := frozen.WriteTo(f)
+	if err == nil {
+		_, err = f.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return fmt.Errorf("write the state: %w", err)
+	}
+	return out.State(size, f)
+}
+
+func writeBlob(ctx context.Context, out *backup.Writer, key string, open func(context.Context, string) (io.ReadCloser, int64, error)) error {
+	content, size, err := open(ctx, key)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	return out.Blob(key, size, content)
+}

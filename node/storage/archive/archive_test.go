@@ -1,0 +1,249 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/go-hclog"
+	"github.com/oklog/ulid/v2"
+)
+
+// archiving decides at once on a state of its own, with an Archiver that works when it is told.
+type archiving struct {
+	*testing.T
+	store     *state.Store
+	p         *Archiver
+	workspace string
+	random    *rand.Rand
+	soft      scheduler.Soft
+}
+
+func newArchiving(t *testing.T) *archiving {
+	local, err := blob.Open(t.TempDir(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = local.Close() })
+	k := &archiving{T: t, store: state.New(), random: rand.New(rand.NewPCG(1, 2))}
+	began := time.Now()
+	k.p = NewArchiver(t.Context(), Config{Reader: NewReader(local, t.TempDir()), State: k.store, Do: k.decide, LogTime: func() int64 { return time.Now().UnixMilli() },
+		Clock: func() time.Duration { return time.Since(began) }, Logger: hclog.NewNullLogger()})
+	k.workspace = k.do(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
+	return k
+}
+
+// decide stands in for the leader.
+func (k *archiving) decide(_ context.Context, r scheduler.Request) (scheduler.Reply, error) {
+	var reply scheduler.Reply
+	for requests := []scheduler.Request{r}; ; requests = nil {
+		scratch := k.store.Scratch()
+		out := scheduler.Step(scratch, scheduler.Input{Now: k.p.LogTime(), Random: k.random, Soft: k.soft, Requests: requests})
+		if !scratch.Empty() {
+			data, err := scratch.Entry(k.p.LogTime()).Encode()
+			if err == nil {
+				err = k.store.Apply(data)
+			}
+			if err != nil {
+				return reply, err
+			}
+		}
+		if requests != nil {
+			reply = out.Replies[0]
+		}
+		if !out.More {
+			return reply, nil
+		}
+	}
+}
+
+func (k *archiving) do(r scheduler.Request) scheduler.Answer {
+	k.Helper()
+	reply, err := k.decide(k.Context(), r)
+	if err != nil || reply.Err != nil {
+		k.Fatalf("%s: %v %v", scheduler.Name(r), err, reply.Err)
+	}
+	return reply.Answer
+}
+
+// finished makes runs of a workflow that are over: cancelled, so that it takes no Python.
+func (k *archiving) finished(target string, n int) (runs []string) {
+	k.Helper()
+	for range n {
+		a := k.do(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: target})
+		k.do(&scheduler.Cancel{Workspace: k.workspace, Execution: a.ExecutionID})
+		runs = append(runs, a.RunID)
+	}
+	return runs
+}
+
+// archive has runs leave for one file.
+func (k *archiving) archive(runs ...string) {
+	k.Helper()
+	v, ready := k.store.View(), []readyRun{}
+	for _, run := range runs {
+		ready = append(ready, readyRun{run, run})
+	}
+	if done, err := k.p.archive(k.Context(), v, k.workspace, k.p.LogTime(), ready); err != nil || !done {
+		k.Fatalf("%v were not archived: %v", runs, err)
+	}
+}
+
+// listed are the archived runs as lists show them, newest first.
+func (k *archiving) listed(target string) (runs []string) {
+	k.Helper()
+	q := Query{Workspace: k.workspace, Limit: 3}
+	if target != "" {
+		q.Module, q.Target = "m", target
+	}
+	for { // page by page
+		page, err := k.p.Reader.List(k.Context(), k.store.View(), q)
+		if err != nil {
+			k.Fatal(err)
+		}
+		for _, r := range page {
+			runs = append(runs, r.Run)
+			q.Before, q.BeforeID = r.CreatedAt, r.Run
+		}
+		if len(page) < q.Limit {
+			return runs
+		}
+	}
+}
+
+func (k *archiving) files() (n int) {
+	for p := range k.store.View().Packs() {
+		if p.Runs != "" {
+			n++
+		}
+	}
+	return n
+}
+
+func (k *archiving) expect(what string, want, got []string) {
+	k.Helper()
+	want, got = slices.Clone(want), slices.Clone(got)
+	slices.Sort(want)
+	slices.Sort(got)
+	if diff := cmp.Diff(want, got); diff != "" {
+		k.Errorf("%s: %s", what, diff)
+	}
+}
+
+func TestSmallFilesAreMerged(t *testing.T) {
+	t.Parallel()
+	k := newArchiving(t)
+	a, b := k.finished("a", 6), k.finished("b", 4)
+	all := slices.Concat(a, b)
+	for some := range slices.Chunk(all, 2) {
+		k.archive(some...)
+	}
+	k.expect("all", all, k.listed(""))
+	k.expect("of one workflow", b, k.listed("b"))
+	if err := k.p.merge(k.Context()); err != nil || k.files() != 1 {
+		t.Fatalf("%d files: %v", k.files(), err)
+	}
+	k.expect("all, merged", all, k.listed(""))
+	k.expect("of one workflow, merged", b, k.listed("b"))
+	if err := k.p.merge(k.Context()); err != nil || k.files() != 1 {
+		t.Fatalf("%d files: %v", k.files(), err)
+	}
+	rerun := &scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"}
+	if reply, err := k.decide(k.Context(), rerun); err != nil || reply.Err == nil || reply.Err.Code != scheduler.CodePacked {
+		t.Fatalf("%+v %v", reply, err)
+	}
+	restored := make(chan error)
+	k.p.Restore(a[0], func(err error) { restored <- err })
+	if err := <-restored; err != nil {
+		t.Fatal(err)
+	}
+	again := k.do(rerun)
+	if again.ExecutionID != a[0]+":1:2" || k.store.View().Run(a[0]) == nil {
+		t.Errorf("%+v", again)
+	}
+	k.expect("without the one that was run again", all[1:], k.listed(""))
+	if !k.p.justRestored(a[0]) {
+		t.Error("it may be archived again at once")
+	}
+	view, err := k.p.Reader.Beside(k.Context(), k.store.View(), a[1])
+	if err != nil || view.Run(a[1]) == nil || view.LatestAttempt(state.StepID{Run: a[1], Number: 1}) == nil {
+		t.Errorf("an archived run is not seen: %v", err)
+	}
+	for range 2 { // the second time from memory
+		if view, err := k.p.Reader.WithRun(k.Context(), k.store.View(), a[1]); err != nil || view.Run(a[1]) == nil || view.Run(a[2]) != nil {
+			t.Errorf("an archived run is not seen alone: %v", err)
+		}
+	}
+	if view, err := k.p.Reader.WithRun(k.Context(), k.store.View(), a[0]); err != nil || view.Run(a[0]) == nil || k.store.View().Run(a[1]) != nil {
+		t.Errorf("a run in the tables is not seen: %v", err)
+	}
+}
+
+func TestRetentionKeepsTheNewest(t *testing.T) {
+	t.Parallel()
+	k := newArchiving(t)
+	var a, b []string
+	for range 4 {
+		a, b = append(a, k.finished("a", 1)...), append(b, k.finished("b", 1)...)
+	}
+	k.archive(slices.Concat(a[:2], b[:2])...)
+	k.archive(slices.Concat(a[2:], b[2:])...)
+	retain := func(name, workflow string, value int64) {
+		t.Helper()
+		k.do(&scheduler.PutSetting{Name: state.Scoped(name, k.workspace, workflow), Value: value})
+		if err := k.p.retain(k.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	retain(state.SettingKeepRuns, "", 7)
+	if got := k.listed(""); len(got) != 7 {
+		t.Errorf("7 runs are kept: %v", got)
+	}
+	retain(state.SettingKeepRuns, "m/b", 1)
+	if got := k.listed("b"); len(got) != 1 {
+		t.Errorf("one run of b is kept: %v", got)
+	}
+	left := k.listed("a")
+	retain(state.SettingKeepBytes, "", 0)
+	if got := k.listed(""); len(got) != 0 || len(left) < 3 {
+		t.Errorf("nothing is kept: %v", got)
+	}
+	reply, err := k.decide(k.Context(), &scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"})
+	if err != nil || reply.Err == nil || reply.Err.Code != scheduler.CodeNotFound {
+		t.Errorf("a removed run: %+v %v", reply, err)
+	}
+}
+
+// After the end of the term no run is restored any more, and callers get an error.
+func TestNothingIsRestoredAfterTheEnd(t *testing.T) {
+	t.Parallel()
+	k := newArchiving(t)
+	k.p.Close()
+	var told error
+	k.p.Restore("R", func(err error) { told = err })
+	if !errors.Is(told, errOver) {
+		t.Errorf("told %v", told)
+	}
+}
+
+// running gives an execution that session S runs.
+func (k *archiving) running() string {
+	k.Helper()
+	k.do(&scheduler.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 1})
+	k.soft.Sessions = map[string]scheduler.SoftSession{"S": {Serves: map[state.Class]bool{{Workspace: k.workspace, Module: "m", Target: "t", Type: state.TypeWorkflow}: true}}}
+	return k.do(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: "t"}).ExecutionID
+}
+
+func (k *archiving) merge() {
+	k.Helper()
+	if err := k.p.mergeItems(k.Context()); err != nil {
+		k.Fatal(err)
+	}
+}

@@ -1,0 +1,289 @@
+package archive
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/hashicorp/go-hclog"
+	"github.com/oklog/ulid/v2"
+)
+
+const (
+	// archiveEvery is how often the leader looks for finished runs.
+	archiveEvery = 5 * time.Second
+	// FileRuns and fileBytes bound an archive file.
+	FileRuns  = 1000
+	fileBytes = 16 << 20
+	// crowd is the number of finished runs, of all workspaces, from which on the Archiver does not wait until a file is full.
+	crowd = 5000
+	// maxLook bounds the finished runs that one round looks at.
+	maxLook = 20_000
+	// requestRuns and requestRows bound a request that removes runs from the tables.
+	requestRuns = 50
+	requestRows = 500
+	// maxKept bounds the results of archived executions that stay in the state for their cache keys, maxKeptValue the size of one.
+	maxKept      = 100_000
+	maxKeptValue = 2 << 10
+	// keptInline is the size up to which such a result stays in the state. A larger one becomes a blob.
+	keptInline = 256
+)
+
+// Config connects an Archiver to the leader.
+type Config struct {
+	Reader *Reader
+	State  *state.Store
+	// Do submits a request and waits for the answer.
+	Do func(context.Context, scheduler.Request) (scheduler.Reply, error)
+	// LogTime is the present log time in milliseconds, Clock the time since the machine was started.
+	LogTime func() int64
+	Clock   func() time.Duration
+	Logger  hclog.Logger
+}
+
+// Archiver moves finished runs from the tables into archive files, and back when a decision needs one. The leader has one for its
+// term.
+type Archiver struct {
+	Config
+	ctx     context.Context  // ends with the term
+	blocked map[string]int64 // runs that had to stay, and the log time of their next check
+	restoring
+}
+
+// NewArchiver prepares an Archiver for a term, which ends with ctx.
+func NewArchiver(ctx context.Context, cfg Config) *Archiver {
+	return &Archiver{Config: cfg, ctx: ctx, blocked: map[string]int64{},
+		restoring: restoring{waiting: map[string][]func(error){}, restored: map[string]time.Duration{}}}
+}
+
+// Run archives finished runs until the term ends.
+func (p *Archiver) Run() {
+	retained := p.Clock()
+	for clock.Pause(p.ctx, archiveEvery) {
+		p.try("items of streams cannot leave the memory now", func() error { return p.mergeItems(p.ctx) })
+		if p.Clock()-retained >= retainEvery {
+			retained = p.Clock()
+			p.try("the archive cannot be looked through now; all archived runs are kept", func() error { return cmp.Or(p.merge(p.ctx), p.retain(p.ctx)) })
+		}
+		for more := true; more && p.ctx.Err() == nil; {
+			more = false
+			p.try("finished runs cannot be archived now; they stay in memory", func() (err error) {
+				more, err = p.Round(p.ctx)
+				return err
+			})
+		}
+	}
+}
+
+// try does something, and logs a warning if it fails. It contains panics, because the next leader would meet the same runs.
+func (p *Archiver) try(warning string, do func() error) {
+	err := state.Contain(do)
+	if err == nil || p.ctx.Err() != nil {
+		return
+	}
+	args := []any{"error", err}
+	var bug *state.Panic
+	if errors.As(err, &bug) {
+		args = append(args, "stack", bug.Stack)
+	}
+	p.Logger.Warn(warning, args...)
+}
+
+// Round archives runs of one workspace. more tells whether there may be others.
+func (p *Archiver) Round(ctx context.Context) (more bool, err error) {
+	v := p.State.View()
+	after := v.Setting(state.SettingArchiveAfter, defaultAfter)
+	before := p.LogTime() - after
+	for workspace, runs := range p.finished(v, before, 2*after) {
+		full := len(runs) > FileRuns
+		if runs = p.together(v, runs[:min(len(runs), FileRuns)], before); len(runs) == 0 {
+			more = more || full
+			continue
+		}
+		done, err := p.archive(ctx, v, workspace, before, runs)
+		return err == nil && (done || full), err
+	}
+	return more, nil
+}
+
+// defaultAfter is how many milliseconds finished runs stay in the tables if there is no setting yet.
+const defaultAfter = 5 * 60 * 1000
+
+type readyRun struct {
+	id, created string // created in an order
+}
+
+// finished finds the runs to archive now, by workspace, the oldest first. Runs of a workspace wait until there are enough for a file, but
+// not longer than patience.
+func (p *Archiver) finished(v *state.View, before, patience int64) map[string][]readyRun {
+	seen, looked := map[string]bool{}, 0
+	waiting, oldest := map[string][]readyRun{}, map[string]int64{}
+	for e := range v.EndedRoots() {
+		if looked++; e.CompletedAt > before || looked > maxLook {
+			break
+		}
+		run := v.Run(e.Run)
+		if run == nil || seen[e.Run] || p.blocked[e.Run] > p.LogTime() || p.justRestored(e.Run) {
+			continue
+		}
+		seen[e.Run] = true
+		if oldest[run.Workspace] == 0 {
+			oldest[run.Workspace] = e.CompletedAt
+		}
+		waiting[run.Workspace] = append(waiting[run.Workspace], readyRun{run.ID, ulidOrder(run.CreatedAt) + run.ID})
+	}
+	for workspace, runs := range waiting {
+		if len(runs) < FileRuns && before-oldest[workspace] < patience && len(seen) < crowd {
+			delete(waiting, workspace)
+		}
+		slices.SortFunc(runs, func(a, b readyRun) int { return strings.Compare(a.created, b.created) })
+	}
+	for id, at := range p.blocked {
+		if at <= p.LogTime() {
+			delete(p.blocked, id)
+		}
+	}
+	return waiting
+}
+
+// together gives the runs that can be archived without the others. It checks the rest again after a while.
+func (p *Archiver) together(v *state.View, runs []readyRun, before int64) (out []readyRun) {
+	together := map[string]bool{}
+	for _, r := range runs {
+		together[r.id] = true
+	}
+	for again := true; again; {
+		again = false
+		for id := range together {
+			if !scheduler.Packable(v, id, before, together) {
+				delete(together, id)
+				again = true
+				p.blocked[id] = p.LogTime() + lookAgain
+			}
+		}
+	}
+	for _, r := range runs {
+		if together[r.id] {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// lookAgain is the time in milliseconds before a run that had to stay is checked again.
+const lookAgain = 60 * 1000
+
+// ulidOrder is a time as a text that sorts like the time.
+func ulidOrder(ms int64) string {
+	var id ulid.ULID
+	_ = id.SetTime(uint64(max(ms, 0)))
+	return id.String()[:10]
+}
+
+// archive writes the runs of one workspace into a file, stores the file, and removes the runs from the tables. done is false if no run was removed.
+func (p *Archiver) archive(ctx context.Context, v *state.View, workspace string, before int64, runs []readyRun) (done bool, err error) {
+	w := NewWriter(p.Reader.References)
+	request := scheduler.PackRuns{Workspace: workspace, Before: before}
+	var packed []scheduler.PackedRun
+	var sizes []int
+	for _, r := range runs {
+		rows, digest, err := state.EncodeRun(v, r.id)
+		if err == nil {
+			err = w.Add(ctx, summarise(v, v.Run(r.id)), rows)
+		}
+		if err != nil {
+			return false, err
+		}
+		packed, sizes = append(packed, scheduler.PackedRun{ID: r.id, Digest: digest, Kept: p.kept(ctx, v, r.id)}), append(sizes, len(rows))
+		if w.bytes > fileBytes {
+			break
+		}
+	}
+	if request.File, err = w.Store(ctx, p.Reader.blobs); err != nil {
+		return false, err
+	}
+	return p.submit(ctx, request, packed, sizes)
+}
+
+// submit removes runs from the tables, some at a time. Runs that have changed meanwhile stay.
+func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packed []scheduler.PackedRun, sizes []int) (done bool, err error) {
+	request.Evict = p.overfull()
+	for from := 0; from < len(packed); {
+		to, rows := from, 0
+		for to < len(packed) && (to == from || to-from < requestRuns && rows+sizes[to] <= requestRows) {
+			rows += sizes[to]
+			to++
+		}
+		some := request
+		some.Runs = packed[from:to]
+		reply, err := p.Do(ctx, &some)
+		if err != nil {
+			return done, err
+		}
+		if reply.Err != nil {
+			return done, reply.Err
+		}
+		from, request.Evict = to, 0
+	}
+	row, left := p.State.View().Pack(request.File.ID), 0
+	if row != nil {
+		left = row.Count()
+	}
+	for _, r := range packed {
+		if row == nil || !row.Has(r.ID) {
+			p.blocked[r.ID] = p.LogTime() + lookAgain
+		}
+	}
+	p.Logger.Debug("finished runs were archived", "file", request.File.ID, "runs", left, "of", len(packed), "bytes", request.File.Size)
+	return left > 0, nil
+}
+
+// summarise returns what lists show of a finished run: the final result of its root in its own workspace.
+func summarise(v *state.View, run *state.Run) Summary {
+	s := Summary{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Steps: run.Steps, Costs: CostsOf(v, run.ID), Person: PersonOf(v, run)}
+	for e := range v.Attempts(state.StepID{Run: run.ID, Number: 1}) {
+		if last := scheduler.Last(v, e.ID()); e.Workspace == run.Workspace && last != nil && last.Result != nil {
+			s.CompletedAt, s.Outcome, s.Brief = last.CompletedAt, last.Result.Type.String(), BriefOf(v, run.ID, e, last)
+		}
+	}
+	return s
+}
+
+// kept are the results of a run that later calls may reuse by their cache keys.
+func (p *Archiver) kept(ctx context.Context, v *state.View, run string) (kept []scheduler.KeptValue) {
+	for e := range v.RunExecutions(run, 0) {
+		if e.CacheKey == "" || e.Result.Type != state.ResultValue || e.Result.Value == nil || scheduler.Spoiled(v, e) {
+			continue
+		}
+		value := *e.Result.Value
+		if len(value.Data) > keptInline {
+			key, size, err := p.Reader.blobs.Put(ctx, bytes.NewReader(value.Data))
+			if err != nil {
+				continue // only a cache entry is lost
+			}
+			value.Data, value.BlobKey, value.Size = nil, key, size
+		}
+		k := scheduler.KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: value}
+		row, err := state.EncodeRow(&state.Kept{Value: value})
+		if err == nil && len(row.Row) <= maxKeptValue {
+			kept = append(kept, k)
+		}
+	}
+	return kept
+}
+
+// overfull is how many kept results are to be evicted now.
+func (p *Archiver) overfull() int {
+	n := 0
+	for range p.State.View().OldestKept() {
+		n++
+	}
+	return max(0, min(n-maxKept, requestRows))
+}

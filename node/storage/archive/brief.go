@@ -1,0 +1,89 @@
+package archive
+
+import (
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/value/preview"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// Brief is the description of a run in a list, beside its workflow and its state.
+type Brief struct {
+	// Arguments are those of the workflow, in short: `30, "eu"`.
+	Arguments string `json:"arguments,omitempty"`
+	// Error is the first line of the error, or the reason why the run was cancelled or abandoned.
+	Error string `json:"error,omitempty"`
+	// Call is the task in which the error was raised, as in `read("b.csv")`; "" if it was the workflow itself.
+	Call string `json:"call,omitempty"`
+	// RerunAt is when a person has last run the workflow of the run again, log time in milliseconds; 0 = never.
+	RerunAt int64 `json:"rerunAt,omitempty"`
+	// Parent is the run that called the workflow, "" for a run that was started from outside.
+	Parent string `json:"parent,omitempty"`
+	// By names who has started the run, and Schedule the schedule that has; "" for nobody.
+	By       string `json:"by,omitempty"`
+	Schedule string `json:"schedule,omitempty"`
+	// Waited is for how many milliseconds nothing of the run was done (WaitedOf).
+	Waited int64 `json:"waited,omitempty"`
+	// Labels of the run.
+	Labels state.Labels `json:"labels,omitempty"`
+}
+
+// BriefOf describes a run. root is the latest attempt of its workflow, and last the execution that has its outcome. Both are nil if there is none.
+func BriefOf(v *state.View, run string, root, last *state.Execution) (b Brief) {
+	b.RerunAt = RerunAt(v, root)
+	if row := v.Run(run); row != nil {
+		b.Parent, b.By, b.Schedule = state.RunOf(row.Parent), Creator(v, row.CreatedBy), row.Schedule
+		b.Waited = WaitedOf(v, row, max(row.CreatedAt, b.RerunAt), last)
+		b.Labels = row.Labels
+	}
+	if step := v.Step(state.StepID{Run: run, Number: 1}); step != nil {
+		b.Arguments = preview.Arguments(step.Arguments)
+	}
+	if last == nil || last.Result == nil {
+		return b
+	}
+	if e := last.Result.Error; e != nil {
+		b.Error = preview.FirstLine(e.Summary())
+		b.Error = strings.TrimSuffix(b.Error, ": ")
+		if origin := scheduler.Origin(v, run); origin != nil && origin.Step > 1 {
+			if step := v.Step(origin.ID().StepID()); step != nil {
+				b.Call = preview.Call(origin.Target, step.Arguments)
+			}
+		}
+	} else if last.Result.Type != state.ResultValue {
+		b.Error = preview.FirstLine(last.Result.Reason)
+	}
+	return b
+}
+
+// RerunAt is when a person asked for the attempt, or for the one that it retries; 0 if that was the start of the run.
+func RerunAt(v *state.View, root *state.Execution) int64 {
+	if first := rerun(v, root); first != nil {
+		return first.CreatedAt
+	}
+	return 0
+}
+
+// RerunBy is who that was, "" if it is not known.
+func RerunBy(v *state.View, root *state.Execution) string {
+	if first := rerun(v, root); first != nil {
+		return Creator(v, first.CreatedBy)
+	}
+	return ""
+}
+
+// rerun is the attempt with which a step was last run again, nil if it never was.
+func rerun(v *state.View, last *state.Execution) *state.Execution {
+	if last == nil || last.Attempt == 1 {
+		return nil
+	}
+	first := last
+	for before := range v.AttemptsBefore(last.ID()) {
+		if before.Result == nil || before.Result.Retry != first.Attempt {
+			return first
+		}
+		first = before
+	}
+	return nil
+}

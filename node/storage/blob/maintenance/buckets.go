@@ -1,0 +1,143 @@
+package maintenance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/storage/s3"
+)
+
+// bucketPart is the part of a bucket that one mesh uses. Its name ends with the cluster id, so that no mesh removes blobs of
+// another.
+type bucketPart struct {
+	place   string // s3://BUCKET[/PREFIX]
+	cluster func() string
+
+	mu     sync.Mutex // guards the next two
+	opened *s3.Bucket // nil before the first use
+	of     string     // the cluster for which it was opened
+}
+
+// open returns an error while the node belongs to no mesh. All requests share one client, with its connections.
+func (p *bucketPart) open() (*s3.Bucket, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	name, prefix, err := s3.Split(p.place)
+	if err != nil {
+		return nil, err
+	}
+	cluster := p.cluster()
+	if cluster == "" {
+		return nil, fmt.Errorf("blobs in %s are those of a mesh, and this node belongs to none yet", p.place)
+	}
+	if p.opened != nil && p.of == cluster {
+		return p.opened, nil
+	}
+	if prefix = strings.Trim(prefix, "/"); prefix != "" {
+		prefix += "/"
+	}
+	opened, err := s3.Open(name, prefix+cluster+"/")
+	if err == nil {
+		p.opened, p.of = opened, cluster
+	}
+	return opened, err
+}
+
+// bucketName is the name of a blob there, as in Coflux 0.11: aa/bb/rest.
+func bucketName(key string) string { return key[:2] + "/" + key[2:4] + "/" + key[4:] }
+
+// get reads a blob. It returns blob.ErrNotFound, wrapped, if the bucket does not have it.
+func (p *bucketPart) get(ctx context.Context, key string) (io.ReadCloser, error) {
+	b, err := p.open()
+	if err != nil {
+		return nil, err
+	}
+	r, err := b.Get(ctx, bucketName(key))
+	if errors.Is(err, s3.ErrNotFound) {
+		err = fmt.Errorf("%w: %w", blob.ErrNotFound, err)
+	}
+	return r, err
+}
+
+func (p *bucketPart) has(ctx context.Context, key string) (bool, error) {
+	b, err := p.open()
+	if err != nil {
+		return false, err
+	}
+	return b.Has(ctx, bucketName(key))
+}
+
+// Buckets are the places of blobs beyond the nodes.
+type Buckets struct {
+	stores  []*bucketPart // in order: the first is written, all are read
+	archive *bucketPart   // nil for none
+}
+
+// NewBuckets returns nil if no place is given. cluster returns the cluster id, "" while the node belongs to no mesh.
+func NewBuckets(stores []string, archive string, cluster func() string) *Buckets {
+	b := &Buckets{}
+	for _, place := range stores {
+		b.stores = append(b.stores, &bucketPart{place: strings.TrimRight(place, "/"), cluster: cluster})
+	}
+	if archive != "" {
+		b.archive = &bucketPart{place: archive, cluster: cluster}
+	}
+	if len(b.all()) == 0 {
+		return nil
+	}
+	return b
+}
+
+// first is the store that is written, "" if there is none.
+func (b *Buckets) first() string {
+	if b == nil || len(b.stores) == 0 {
+		return ""
+	}
+	return b.stores[0].place
+}
+
+// all are the places in the order in which they are read.
+func (b *Buckets) all() []*bucketPart {
+	all := append([]*bucketPart(nil), b.stores...)
+	if b.archive != nil {
+		all = append(all, b.archive)
+	}
+	return all
+}
+
+// Get implements blob.Beyond.
+func (b *Buckets) Get(ctx context.Context, key string) (io.ReadCloser, error) {
+	return getFrom(ctx, b.all(), key)
+}
+
+// Keeps implements blob.Beyond: the first store does.
+func (b *Buckets) Keeps(ctx context.Context, key string) (bool, error) {
+	if len(b.stores) == 0 {
+		return false, nil
+	}
+	return b.stores[0].has(ctx, key)
+}
+
+// getFrom reads a blob from the first place that has it. It returns blob.ErrNotFound, wrapped, only if every place has answered that
+// it has none.
+func getFrom(ctx context.Context, places []*bucketPart, key string) (io.ReadCloser, error) {
+	missing, failed := fmt.Errorf("%w: %s", blob.ErrNotFound, key), []error(nil)
+	for _, p := range places {
+		r, err := p.get(ctx, key)
+		if err == nil {
+			return r, nil
+		}
+		if !errors.Is(err, blob.ErrNotFound) {
+			failed = append(failed, err)
+		}
+	}
+	if len(failed) > 0 {
+		return nil, errors.Join(failed...)
+	}
+	return nil, missing
+}

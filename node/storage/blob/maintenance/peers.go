@@ -1,0 +1,151 @@
+package maintenance
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+)
+
+// The paths at which nodes answer each other's questions about blobs.
+const (
+	PathMissing  = "/v1/missing"  // POST keys: which of them the node does not have
+	PathHold     = "/v1/hold"     // POST keys, to be leased: which of them the node does not have
+	PathUnleased = "/v1/unleased" // GET the keys of blobs whose lease is over
+	PathLogged   = "/v1/logged"   // GET the keys of blobs that the node's log lines refer to
+	PathCollect  = "/v1/collect"  // POST a Collection
+)
+
+// Missing asks a node which of the blobs it does not have.
+func (j *Jobs) Missing(ctx context.Context, node string, keys []string) ([]string, error) {
+	return j.lacks(ctx, node, PathMissing, keys)
+}
+
+// Hold leases blobs on a node. It returns those that the node does not have.
+func (j *Jobs) Hold(ctx context.Context, node string, keys []string) ([]string, error) {
+	return j.lacks(ctx, node, PathHold, keys)
+}
+
+func (j *Jobs) lacks(ctx context.Context, node, path string, keys []string) (missing []string, err error) {
+	body, err := json.Marshal(keys)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	return missing, j.Call(ctx, node, path, body, &missing)
+}
+
+func (j *Jobs) unleased(ctx context.Context, node string) ([]string, error) {
+	return j.unleasedIn(ctx, node, "")
+}
+
+// unleasedIn lists the blobs that are not leased on a node. The node refuses if store is not its first store; "" stands for any.
+func (j *Jobs) unleasedIn(ctx context.Context, node, store string) ([]string, error) {
+	if node == j.Node {
+		return unleased(j.Local)
+	}
+	return j.keysOf(ctx, node, PathUnleased, url.Values{"store": {store}})
+}
+
+func (j *Jobs) logged(ctx context.Context, node string) ([]string, error) {
+	if node == j.Node {
+		return j.Logged()
+	}
+	return j.keysOf(ctx, node, PathLogged, nil)
+}
+
+func (j *Jobs) collect(ctx context.Context, node string, c Collection) (removed int, err error) {
+	if node == j.Node {
+		return j.Remove(ctx, c)
+	}
+	body, err := json.Marshal(c)
+	if err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	return removed, j.Call(ctx, node, PathCollect, body, &removed)
+}
+
+// keysOf reads a list of keys from a node.
+func (j *Jobs) keysOf(ctx context.Context, node, path string, query url.Values) (keys []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	defer cancel()
+	rc, err := j.Get(ctx, node, path, query)
+	if err != nil {
+		return nil, err
+	}
+	defer rc.Close()
+	in := json.NewDecoder(rc)
+	for {
+		var key string
+		if err := in.Decode(&key); err == nil && key == endOfKeys {
+			return keys, nil
+		} else if errors.Is(err, io.EOF) {
+			return nil, io.ErrUnexpectedEOF // a list that was cut off must not be taken for a whole one
+		} else if err != nil {
+			return nil, err
+		}
+		keys = append(keys, key)
+	}
+}
+
+// endOfKeys ends a list of keys.
+const endOfKeys = "end"
+
+// unleased lists blobs of this node whose lease is over. It begins with a random key: if there are more than one round looks at, each
+// gets its turn.
+func unleased(local *blob.Local) (keys []string, err error) {
+	from := fmt.Sprintf("%02x", rand.IntN(256))
+	for _, behind := range []bool{true, false} {
+		for key, err := range local.Unleased() {
+			if err != nil {
+				return nil, err
+			}
+			if key >= from != behind {
+				continue
+			}
+			if keys = append(keys, key); len(keys) == collectMost {
+				return keys, nil
+			}
+		}
+	}
+	return keys, nil
+}
+
+// ServeUnleased answers unleasedIn.
+func (j *Jobs) ServeUnleased(w http.ResponseWriter, r *http.Request) {
+	if store := r.URL.Query().Get("store"); store != "" && store != j.Buckets.first() {
+		http.Error(w, fmt.Sprintf("values stay on the nodes: this one was not started with --blob-store %s as its first", store), http.StatusConflict)
+		return
+	}
+	keys, err := unleased(j.Local)
+	writeKeys(w, keys, err)
+}
+
+// ServeLogged answers logged.
+func (j *Jobs) ServeLogged(w http.ResponseWriter, _ *http.Request) {
+	keys, err := j.Logged()
+	writeKeys(w, keys, err)
+}
+
+func writeKeys(w http.ResponseWriter, keys []string, err error) {
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	out := json.NewEncoder(w)
+	for _, key := range append(keys, endOfKeys) {
+		if out.Encode(key) != nil {
+			return // the caller is gone
+		}
+	}
+}

@@ -1,0 +1,226 @@
+package maintenance
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
+)
+
+// fakeHolders have blobs of which all are unleased, unless a node refuses.
+type fakeHolders struct {
+	nodes   map[string][]string
+	err     error
+	dropped map[string][]string
+}
+
+func (f *fakeHolders) Droppable(_ context.Context, store string) (map[string][]string, error) {
+	perNode := map[string][]string{}
+	for node, keys := range f.nodes {
+		perNode[node] = slices.Clone(keys)
+	}
+	return perNode, f.err
+}
+
+func (f *fakeHolders) collect(_ context.Context, node string, c Collection) (int, error) {
+	if c.Index != 7 {
+		return 0, fmt.Errorf("index %d", c.Index)
+	}
+	f.dropped[node] = append(f.dropped[node], c.Keys...)
+	return len(c.Keys), nil
+}
+
+// Nodes drop what is named and in the store, and nothing else.
+func TestNodesDropWhatTheStoreHas(t *testing.T) {
+	store := s3test.New(t)
+	content, named := map[string]string{}, map[string]bool{}
+	add := func(text string) string {
+		key := blob.KeyOf([]byte(text))
+		content[key] = text
+		return key
+	}
+	stored, lost, unnamed := add("stored"), add("lost"), add("unnamed")
+	named[stored], named[lost] = true, true
+	b, err := part("s3://bucket").open()
+	if err == nil {
+		err = b.Put(t.Context(), bucketName(unnamed), -1, strings.NewReader("unnamed"))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := &fakeHolders{nodes: map[string][]string{"a": {stored, lost, unnamed}, "b": {stored}}, dropped: map[string][]string{}}
+	refused := errors.New("on no node now")
+	k := &bucketSync{bucket: part("s3://bucket"), holders: h, now: time.Now,
+		named: func(context.Context) (map[string]bool, uint64, bool, error) { return named, 7, false, nil },
+		local: func(context.Context, string) (bool, error) { return true, nil },
+		open: func(_ context.Context, key string) (io.ReadCloser, int64, error) {
+			if key == lost {
+				return nil, 0, refused
+			}
+			return io.NopCloser(strings.NewReader(content[key])), int64(len(content[key])), nil
+		}}
+	did, err := k.round(t.Context())
+	if did != (moved{copied: 1, dropped: 2}) || !errors.Is(err, refused) {
+		t.Errorf("%+v %v", did, err)
+	}
+	if got := fmt.Sprint(h.dropped); got != fmt.Sprint(map[string][]string{"a": {stored}, "b": {stored}}) {
+		t.Error(got)
+	}
+
+	// It has gone from the bucket behind the keeper's back: nothing is dropped, and the next round brings it back.
+	if _, err := store.DeleteObject("bucket", "C/"+bucketName(stored)); err != nil {
+		t.Fatal(err)
+	}
+	if did, _ := k.round(t.Context()); did != (moved{}) {
+		t.Errorf("%+v", did)
+	}
+	if did, _ := k.round(t.Context()); did != (moved{copied: 1, dropped: 2}) {
+		t.Errorf("%+v", did)
+	}
+	h.err = errors.New("a node reads from elsewhere")
+	if did, err := k.round(t.Context()); did.dropped != 0 || !errors.Is(err, h.err) {
+		t.Errorf("%+v %v", did, err)
+	}
+}
+
+// What only another store has comes into the first one, whole or not at all.
+func TestStoresAreReadInOrder(t *testing.T) {
+	store := s3test.New(t)
+	elsewhere := blob.KeyOf([]byte("elsewhere")) // on another node
+	whole, damaged := blob.KeyOf([]byte("whole")), blob.KeyOf([]byte("damaged"))
+	for key, text := range map[string]string{whole: "whole", damaged: "damagex"} {
+		b, err := part("s3://bucket/old").open()
+		if err == nil {
+			err = b.Put(t.Context(), bucketName(key), -1, strings.NewReader(text))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	old, fresh, none := part("s3://bucket/old"), part("s3://bucket/new"), part("s3://nowhere")
+	k := &bucketSync{bucket: fresh, others: []*bucketPart{old}, now: time.Now,
+		named: func(context.Context) (map[string]bool, uint64, bool, error) {
+			return map[string]bool{whole: true, damaged: true, elsewhere: true}, 7, true, nil
+		},
+		local: func(context.Context, string) (bool, error) { return false, nil },
+		through: func(_ context.Context, key string) (io.ReadCloser, error) {
+			if key == elsewhere {
+				return io.NopCloser(strings.NewReader("elsewhere")), nil
+			}
+			return nil, blob.ErrNotFound
+		}}
+	if did, err := k.round(t.Context()); did != (moved{copied: 2}) || !errors.Is(err, blob.ErrHashMismatch) {
+		t.Errorf("%+v %v", did, err)
+	}
+	if got := s3test.Objects(t, store); !slices.Contains(got, "new/C/"+bucketName(whole)) || !slices.Contains(got, "new/C/"+bucketName(elsewhere)) || slices.Contains(got, "new/C/"+bucketName(damaged)) {
+		t.Errorf("%q", got)
+	}
+	both := &Buckets{stores: []*bucketPart{fresh, old}}
+	for _, key := range []string{whole, damaged} {
+		r, err := both.Get(t.Context(), key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = r.Close()
+	}
+	for key, want := range map[string]bool{whole: true, damaged: false} {
+		if keeps, err := both.Keeps(t.Context(), key); keeps != want || err != nil {
+			t.Errorf("%s: %t %v", key, keeps, err)
+		}
+	}
+	missing := blob.KeyOf([]byte("missing"))
+	if _, err := both.Get(t.Context(), missing); !errors.Is(err, blob.ErrNotFound) {
+		t.Error(err)
+	}
+	if _, err := (&Buckets{stores: []*bucketPart{fresh}, archive: &bucketPart{place: "s3://bucket", cluster: func() string { return "" }}}).Get(t.Context(), missing); err == nil || errors.Is(err, blob.ErrNotFound) {
+		t.Errorf("a place that cannot be asked was taken for one that has nothing: %v", err)
+	}
+	r, err := (&Buckets{stores: []*bucketPart{none, old}}).Get(t.Context(), whole)
+	if err != nil {
+		t.Fatalf("the second was not read: %v", err)
+	}
+	_ = r.Close()
+}
+
+// Blobs of any size come into a bucket and back as they were, whether their size is known or not.
+func TestBucketsHoldAnySize(t *testing.T) {
+	s3test.New(t)
+	for _, size := range []int{0, 1, 4096, 5<<20 + 1, 65 << 20} {
+		content := bytes.Repeat([]byte("0123456789abcdef"), size/16+1)[:size]
+		key := blob.KeyOf(content)
+		for _, here := range []bool{true, false} {
+			p := part(fmt.Sprintf("s3://bucket/%t", here))
+			k := &bucketSync{bucket: p, now: time.Now,
+				named: func(context.Context) (map[string]bool, uint64, bool, error) {
+					return map[string]bool{key: true}, 7, true, nil
+				},
+				local: func(context.Context, string) (bool, error) { return here, nil },
+				open: func(context.Context, string) (io.ReadCloser, int64, error) {
+					return io.NopCloser(bytes.NewReader(content)), int64(size), nil
+				},
+				through: func(context.Context, string) (io.ReadCloser, error) {
+					return io.NopCloser(bytes.NewReader(content)), nil
+				}}
+			if did, err := k.round(t.Context()); did.copied != 1 || err != nil {
+				t.Errorf("%d bytes, here %t: %+v %v", size, here, did, err)
+				continue
+			}
+			r, err := p.get(t.Context(), key)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got, err := io.ReadAll(blob.Checked(key, r))
+			if err = errors.Join(err, r.Close()); err != nil || len(got) != size {
+				t.Errorf("%d bytes, here %t: %d came back, %v", size, here, len(got), err)
+			}
+		}
+	}
+}
+
+// All requests for a place share one client, and so its connections. A node that comes to belong to another mesh gets another one.
+func TestAPlaceIsOpenedOnce(t *testing.T) {
+	s3test.New(t)
+	cluster := "C"
+	p := &bucketPart{place: "s3://bucket", cluster: func() string { return cluster }}
+	first, err := p.open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if again, err := p.open(); again != first || err != nil {
+		t.Errorf("it was opened again, %v", err)
+	}
+	cluster = "D"
+	if other, err := p.open(); other == first || err != nil {
+		t.Errorf("another mesh uses the part of the first, %v", err)
+	}
+}
+
+// A node that does not read from the store could not read a dropped blob, so it must refuse.
+func TestNodeWithoutTheStoreRefusesDrops(t *testing.T) {
+	local, err := blob.Open(t.TempDir(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for stores, want := range map[string]int{
+		"s3://bucket":            http.StatusOK,
+		"":                       http.StatusConflict,
+		"s3://other s3://bucket": http.StatusConflict,
+	} {
+		j := New(Config{Local: local, Buckets: NewBuckets(strings.Fields(stores), "", func() string { return "C" })})
+		w := httptest.NewRecorder()
+		j.ServeUnleased(w, httptest.NewRequest("GET", PathUnleased+"?store=s3://bucket", nil))
+		if w.Code != want {
+			t.Errorf("stores %q: got %d %s, want %d", stores, w.Code, w.Body, want)
+		}
+	}
+}

@@ -1,0 +1,89 @@
+package maintenance
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
+)
+
+func part(place string) *bucketPart {
+	return &bucketPart{place: place, cluster: func() string { return "C" }}
+}
+
+// What is named comes into the archive once; what is not goes when it is old; what is of others stays.
+func TestTheArchiveHasWhatIsNamed(t *testing.T) {
+	store := s3test.New(t)
+	content, named := map[string]string{}, map[string]bool{}
+	for _, text := range []string{"one", "two", "three"} {
+		key := blob.KeyOf([]byte(text))
+		content[key], named[key] = text, true
+	}
+	opened := 0
+	whole := true
+	a := &bucketSync{bucket: part("s3://bucket/some/where/"), now: time.Now,
+		named: func(context.Context) (map[string]bool, uint64, bool, error) { return maps.Clone(named), 7, whole, nil },
+		local: func(context.Context, string) (bool, error) { return true, nil },
+		open: func(_ context.Context, key string) (io.ReadCloser, int64, error) {
+			opened++
+			return io.NopCloser(strings.NewReader(content[key])), int64(len(content[key])), nil
+		}}
+	round := func(copied, removed int) {
+		t.Helper()
+		did, err := a.round(t.Context())
+		if did != (moved{copied: copied, removed: removed}) || err != nil {
+			t.Errorf("%+v, %v; want %d copied and %d removed", did, err, copied, removed)
+		}
+	}
+	if _, err := store.PutObject("bucket", "some/where/C/README", nil, strings.NewReader("x"), 1, nil); err != nil {
+		t.Fatal(err)
+	}
+	round(3, 0)
+	round(0, 0)
+	if got := s3test.Objects(t, store); len(got) != 4 || !strings.HasPrefix(got[1], "some/where/C/") || len(got[1]) != len("some/where/C/aa/bb/")+60 {
+		t.Errorf("%q", got)
+	}
+	a.known = nil // another leader
+	round(0, 0)
+	if opened != 3 {
+		t.Errorf("%d blobs were read for 3", opened)
+	}
+	gone := blob.KeyOf([]byte("two"))
+	delete(named, gone)
+	a.known = nil
+	round(0, 0) // not named, and young
+	a.now = func() time.Time { return time.Now().Add(removeAge + time.Minute) }
+	a.known, whole = nil, false
+	round(0, 0) // the logs of a node may name it
+	a.known, whole = nil, true
+	round(0, 1)
+	if got := s3test.Objects(t, store); len(got) != 3 || slices.Contains(got, "some/where/C/"+bucketName(gone)) {
+		t.Errorf("%q", got)
+	}
+	named[gone] = true
+	round(1, 0) // it is named again
+	for key, text := range content {
+		r, err := a.bucket.get(t.Context(), key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := io.ReadAll(r); err != nil || string(got) != text {
+			t.Errorf("%q %v, want %q", got, err, text)
+		}
+		_ = r.Close()
+	}
+	if _, err := a.bucket.get(t.Context(), blob.KeyOf([]byte("none"))); !errors.Is(err, blob.ErrNotFound) {
+		t.Errorf("%v", err)
+	}
+	a.bucket.cluster = func() string { return "" }
+	if _, err := a.round(t.Context()); err == nil {
+		t.Error("a node of no mesh writes into the bucket")
+	}
+}

@@ -1,0 +1,94 @@
+package filescan
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/storage/s3"
+)
+
+const (
+	// Of a file above maxHashed bytes, only so many blocks are hashed, unless the trigger has
+	// identity="content".
+	maxHashed, blocks, blockSize = 256 << 20, 64, 1 << 20
+	// A poll starts hashing files for hashTime, and files that already had their run for catchUpTime.
+	hashTime, catchUpTime = 10 * time.Second, time.Second
+)
+
+var (
+	errOutOfTime = errors.New("this poll has no time left to read files")
+	errChanged   = errors.New("the file has changed since it was listed")
+)
+
+// digest stands for the content of a file. The zero value means that it is unknown.
+type digest [12]byte
+
+// The first byte of a digest says how it was made.
+const (
+	wholeDigest = 1 + iota
+	sampledDigest
+)
+
+func (d digest) known() bool { return d[0] != 0 }
+
+func newDigest(method byte, sum []byte) (d digest) {
+	d[0] = method
+	copy(d[1:], sum)
+	return d
+}
+
+// hasher makes the digests for one poll.
+type hasher struct {
+	source *state.Source
+	open   func(path string) (*os.File, error)
+	began  time.Time
+}
+
+func (h *hasher) method(f File) byte {
+	if f.Size > maxHashed && !h.source.ByContent && !s3.Is(f.Path) {
+		return sampledDigest
+	}
+	return wholeDigest
+}
+
+// digest reads a file, unless the poll has already been reading files for longer than limit.
+func (h *hasher) digest(f File, limit time.Duration) (digest, error) {
+	sum, method := sha256.New(), h.method(f)
+	fmt.Fprintln(sum, f.Size, f.ETag)
+	switch {
+	case f.ETag != "":
+		return newDigest(method, sum.Sum(nil)), nil
+	case s3.Is(f.Path):
+		return digest{}, errors.New("the server lists it without an ETag")
+	case h.began.IsZero():
+		h.began = time.Now()
+	case time.Since(h.began) > limit:
+		return digest{}, errOutOfTime
+	}
+	file, err := h.open(f.Path)
+	if errors.Is(err, os.ErrNotExist) {
+		return digest{}, errChanged
+	}
+	if err != nil {
+		return digest{}, err
+	}
+	defer file.Close()
+	if method == wholeDigest {
+		_, err = io.Copy(sum, io.LimitReader(file, f.Size))
+	}
+	for i := int64(0); method == sampledDigest && i < blocks && err == nil; i++ {
+		_, err = io.Copy(sum, io.NewSectionReader(file, (f.Size-blockSize)*i/(blocks-1), blockSize))
+	}
+	if err != nil {
+		return digest{}, err
+	}
+	if !f.Unchanged(file) {
+		return digest{}, errChanged
+	}
+	return newDigest(method, sum.Sum(nil)), nil
+}

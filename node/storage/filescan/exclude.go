@@ -1,0 +1,95 @@
+package filescan
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/storage/s3"
+)
+
+// The names that wildcards skip, in lower case.
+var (
+	// systemDirectories are recycle bins, snapshots and work areas of file servers and programs.
+	systemDirectories = []string{
+		"#recycle", "#snapshot", "$recycle.bin", "@eadir", "@recently-snapshot", "@recycle", "__macosx", "_temporary", "dfsrprivate",
+		"lost+found", "network trash folder", "recycler", "system volume information", "temporary items", "~snapshot",
+	}
+	systemFiles = []string{"desktop.ini", "ehthumbs.db", "icon\r", "thumbs.db"}
+	// temporarySuffixes end the names under which programs write files before they rename them.
+	temporarySuffixes = []string{".part", ".partial", ".filepart", ".crdownload", ".opdownload", ".tmp", "._copying_", ".gstmp", ".!qb", "~"}
+)
+
+// skips reports whether a file or directory is excluded by default: it has a system or temporary
+// name that the pattern does not spell out.
+func (p Pattern) skips(name string, dir bool) bool {
+	lower, last := strings.ToLower(name), strings.ToLower(p.parts[len(p.parts)-1])
+	if dir {
+		return slices.Contains(systemDirectories, lower) && !slices.Contains(p.parts, name)
+	}
+	return slices.Contains(systemFiles, lower) && last != lower || strings.HasPrefix(name, "~$") ||
+		slices.ContainsFunc(temporarySuffixes, func(suffix string) bool {
+			return strings.HasSuffix(lower, suffix) && !strings.HasSuffix(last, suffix)
+		})
+}
+
+// isTemporary reports whether a file is going to be renamed when it is complete.
+func isTemporary(name string) bool {
+	lower := strings.ToLower(name)
+	return slices.ContainsFunc(temporarySuffixes, func(suffix string) bool { return strings.HasSuffix(lower, suffix) })
+}
+
+// Exclusions are the patterns of exclude=.
+type Exclusions []exclusion
+
+type exclusion struct {
+	parts []string
+	// absolute patterns match whole paths. Others match at any depth below the trigger's directory.
+	absolute bool
+}
+
+// ParseExclusions reads the patterns of exclude=.
+func ParseExclusions(texts []string) (all Exclusions, err error) {
+	for _, text := range texts {
+		e := exclusion{absolute: strings.HasPrefix(text, "/") || s3.Is(text)}
+		plain := strings.TrimPrefix(strings.TrimPrefix(text, "./"), "*/") // "*/done/*" is meant as with fnmatch
+		if plain == "" || plain == "/" {
+			return nil, errors.New("exclude has an empty pattern")
+		}
+		if rest, dir := strings.CutSuffix(plain, "/"); dir {
+			plain = rest + "/*"
+		} else if strings.HasSuffix(plain, "**") {
+			plain += "/*"
+		}
+		if !e.absolute {
+			plain = "**/" + plain
+		}
+		if e.parts, err = split(plain); err != nil {
+			return nil, fmt.Errorf("exclude=%q %w", text, err)
+		}
+		all = append(all, e)
+	}
+	return all, nil
+}
+
+// match reports whether the path folder+rest, or a directory above it, is excluded.
+func (all Exclusions) match(folder, rest string) bool {
+	return slices.ContainsFunc(all, func(e exclusion) bool {
+		if e.absolute {
+			return matchesPrefix(e.parts, strings.Split(folder+rest, "/"))
+		}
+		return matchesPrefix(e.parts, strings.Split(rest, "/"))
+	})
+}
+
+// matchesPrefix reports whether the first names of a path match all parts of a pattern.
+func matchesPrefix(parts, names []string) bool {
+	switch {
+	case len(parts) == 0 || len(names) == 0:
+		return len(parts) == 0
+	case parts[0] == "**":
+		return matchesPrefix(parts[1:], names) || matchesPrefix(parts, names[1:])
+	}
+	return matchName(parts[0], names[0]) && matchesPrefix(parts[1:], names[1:])
+}

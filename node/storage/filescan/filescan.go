@@ -1,0 +1,215 @@
+// Package filescan decides which files of a directory or bucket are new and complete, from a listing
+// and from the state that the previous poll has left.
+//
+// A file is identified by its path, size and modification time. If only its ctime or ETag changes,
+// a hash of its content decides. Times are compared with each other and not with the clock of a
+// node, because the clock of a file server may be wrong and copies keep old times. Inodes are not
+// used, because they differ between nodes.
+package filescan
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// gatherFor is how long complete files wait at most for others that are still arriving, so that
+// they all get into one batch, in milliseconds.
+const gatherFor = 5 * 60 * 1000
+
+// Poll is the result of comparing a listing with a trigger's state.
+type Poll struct {
+	// Ready has the files that can get runs, oldest first. The files of a group may share a run.
+	Ready []Group
+	// Again is when another poll may find more files ready, 0 if time does not decide that.
+	Again time.Duration
+	// Err names a file that cannot be read, although the trigger identifies files by content.
+	Err error
+
+	memory  *Memory
+	source  *state.Source
+	listing *Listing
+	hasher  hasher
+	now     int64
+	present map[identity]bool
+	pending map[digest]bool // the contents of the files in Ready
+	report  report
+}
+
+// Group is a list of files that may share a run.
+type Group struct {
+	Files []File
+	// Marked means that the files are one marked tree, so a batch needs all of them.
+	Marked bool
+
+	marker File
+}
+
+// Compare finds the new files of a listing, and records in the memory what it has seen. now is log
+// time. The caller passes the files that get runs to Started, and then calls Finish.
+func (m *Memory) Compare(l *Listing, now int64, open func(path string) (*os.File, error)) *Poll {
+	p := &Poll{memory: m, source: l.source, listing: l, hasher: hasher{source: l.source, open: open}, now: now,
+		present: make(map[identity]bool, len(l.Files)), pending: map[digest]bool{},
+		report: report{waiting: map[string]tally{}, known: map[remark]tally{}, newest: map[remark]int64{}}}
+	candidates, unhashed := p.classify()
+	switch marker := p.source.Marker; {
+	case marker == "":
+		p.Ready = []Group{{Files: p.rested(candidates)}}
+	case marksTree(marker):
+		p.Ready = p.finishedTrees(candidates)
+	default:
+		p.Ready = []Group{{Files: p.rested(p.withOwnMarker(candidates))}}
+	}
+	p.Ready = slices.DeleteFunc(p.Ready, func(g Group) bool { return len(g.Files) == 0 })
+	for _, g := range p.Ready {
+		slices.SortFunc(g.Files, byAge)
+	}
+	slices.SortFunc(p.Ready, func(a, b Group) int { return byAge(a.Files[0], b.Files[0]) })
+	p.catchUp(unhashed)
+	p.dropRepeats()
+	m.scope = scope{Patterns: p.source.What, Exclude: p.source.Exclude, Since: cmp.Or(m.scope.Since, now)}
+	return p
+}
+
+func byAge(a, b File) int {
+	return cmp.Or(cmp.Compare(a.Modified, b.Modified), strings.Compare(a.Path, b.Path))
+}
+
+// classify returns the files that are new or changed, and the known ones that lack a digest.
+func (p *Poll) classify() (candidates, unhashed []File) {
+	m := p.memory
+	var widened func(File) bool
+	if p.source.SkipExisting {
+		widened = m.scope.widened(p.source)
+	}
+	for _, f := range p.listing.Files {
+		id := identityOf(f)
+		if p.present[id] { // two patterns match it
+			continue
+		}
+		p.present[id] = true
+		r, recorded := m.records[id]
+		if !recorded || r.latest.known() && r.latest[0] != p.hasher.method(f) {
+			r = record{version: versionOf(f), shape: shapeOf(f), remark: r.remark}
+		}
+		known := m.hadRun(id)
+		switch {
+		case known:
+		case p.source.SkipExisting && len(m.before) == 0:
+			m.stamps[id], known = started, true
+		case m.upgraded() && p.listing.overlookedBeforeUpgrade(f):
+			m.stamps[id], known, r.remark = started, true, remarkOverlooked
+		case widened != nil && widened(f):
+			m.stamps[id], known, r.remark = started, true, remarkWidened
+		}
+		if r.version != versionOf(f) && (!known || r.processed.known()) {
+			p.reread(f, &r)
+		}
+		if known && (r.latest == r.processed || !r.processed.known()) {
+			r.since, r.latest = 0, r.processed
+			p.report.addKnown(f, r.remark)
+			if !r.processed.known() {
+				unhashed = append(unhashed, f)
+			}
+		} else {
+			r.since = min(cmp.Or(r.since, p.now), p.now) // the clock may have gone back
+			candidates = append(candidates, f)
+		}
+		m.records[id] = r
+	}
+	return candidates, unhashed
+}
+
+// reread checks whether a new ctime or ETag means new content. It may only be due to chmod.
+func (p *Poll) reread(f File, r *record) {
+	switch d, err := p.hasher.digest(f, hashTime); {
+	case errors.Is(err, errOutOfTime):
+		p.again(1)
+	case err != nil:
+		if r.processed.known() && !errors.Is(err, errChanged) {
+			p.report.unreadable.add(f.Path)
+		}
+	case d != r.latest:
+		r.latest, r.version, r.since = d, versionOf(f), p.now
+	default:
+		r.version = versionOf(f)
+	}
+}
+
+// catchUp makes the digests of files that got their run without one, newest first.
+func (p *Poll) catchUp(files []File) {
+	slices.SortFunc(files, func(a, b File) int { return byAge(b, a) })
+	for _, f := range files {
+		d, err := p.hasher.digest(f, catchUpTime)
+		if errors.Is(err, errOutOfTime) {
+			return
+		}
+		id := identityOf(f)
+		r := p.memory.records[id]
+		r.processed, r.latest, r.version = d, d, versionOf(f)
+		p.memory.records[id] = r
+	}
+}
+
+// rested returns the files that have been unchanged for long enough.
+func (p *Poll) rested(files []File) (ready []File) {
+	var longest int64
+	arriving := false
+	for _, f := range files {
+		switch rested := p.now - p.memory.records[identityOf(f)].since; {
+		case f.Size == 0 && p.listing.downloads[stem(f.Path)]: // Firefox reserves the final name
+			p.report.wait("waits for a download to finish", f.Path)
+		case rested < p.source.Rest:
+			arriving = true
+			p.again(p.source.Rest - rested)
+			p.report.wait(untilUnchanged(p.source.Rest), f.Path)
+		default:
+			ready, longest = append(ready, f), max(longest, rested)
+		}
+	}
+	if p.source.Batch == 0 || !arriving || longest >= p.source.Rest+gatherFor {
+		return ready
+	}
+	for _, f := range ready {
+		p.report.wait(untilUnchanged(p.source.Rest), f.Path)
+	}
+	return nil
+}
+
+func untilUnchanged(millis int64) string {
+	return fmt.Sprint("waits until nothing has changed for ", time.Duration(millis)*time.Millisecond)
+}
+
+// again asks for another poll in at most so many milliseconds.
+func (p *Poll) again(millis int64) {
+	in := time.Duration(millis) * time.Millisecond
+	p.Again = min(cmp.Or(p.Again, in), in)
+}
+
+// Started records that a file gets its run.
+func (p *Poll) Started(f File) {
+	id := identityOf(f)
+	r := p.memory.records[id]
+	if r.version != versionOf(f) { // the digest is of earlier content
+		r.version, r.latest = versionOf(f), digest{}
+	}
+	r.processed, r.since = r.latest, 0
+	p.memory.stamps[id], p.memory.records[id] = started, r
+}
+
+// Finish completes the changes of the memory.
+func (p *Poll) Finish() {
+	for _, g := range p.Ready {
+		waits := func(f File) bool { return p.memory.records[identityOf(f)].since != 0 }
+		if g.Marked && !slices.ContainsFunc(g.Files, waits) {
+			p.useMarker(g.marker)
+		}
+	}
+	p.memory.sweep(p.present, len(p.listing.Files) > 0, p.now)
+}

@@ -1,0 +1,313 @@
+package filescan
+
+import (
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// epoch is second 0 of the tests.
+const epoch = 1_000_000_000
+
+// at returns a file that was written in a second, as a server lists it whose ETags are the content.
+func at(second int64, path, content string) File {
+	return File{Path: "/" + path, Size: int64(len(content)), Modified: (epoch + second) * 1000, Touched: (epoch + second) * 1e9, ETag: "=" + content}
+}
+
+// copied returns a file as it is after a copy that preserves its time.
+func copied(second int64, f File) File {
+	f.Touched = (epoch + second) * 1e9
+	return f
+}
+
+func movedTo(path string, f File) File {
+	f.Path = "/" + path
+	return f
+}
+
+// watcher is a trigger whose state goes through its stored form between polls.
+type watcher struct {
+	*testing.T
+	source  state.Source
+	parts   map[string][]byte
+	written int // parts, by the latest poll
+	last    *Poll
+}
+
+// poll returns the groups that get runs, such as "a b | c".
+func (w *watcher) poll(second int64, files ...File) string {
+	w.Helper()
+	if w.source.What == nil {
+		w.source.What = []string{"/**"}
+	}
+	listing, err := NewListing(&w.source)
+	must(w.T, err)
+	for _, text := range w.source.What {
+		p, _ := Parse(text)
+		for _, f := range files {
+			must(w.T, listing.add(p, strings.TrimPrefix(f.Path, p.Folder), func() (File, bool) { return f, true }))
+		}
+	}
+	return w.compare(second, listing)
+}
+
+func (w *watcher) compare(second int64, listing *Listing) string {
+	w.Helper()
+	m, err := Load(maps.Clone(w.parts))
+	must(w.T, err)
+	w.last = m.Compare(listing, (epoch+second)*1000, os.Open)
+	var groups []string
+	for _, g := range w.last.Ready {
+		var names []string
+		for _, f := range g.Files {
+			w.last.Started(f)
+			names = append(names, f.Path[f.root:])
+		}
+		if len(names) > 0 {
+			groups = append(groups, strings.Join(names, " "))
+		}
+	}
+	w.last.Finish()
+	changed, dropped := m.Changes()
+	if w.written = len(changed); w.parts == nil {
+		w.parts = map[string][]byte{}
+	}
+	maps.Copy(w.parts, changed)
+	maps.DeleteFunc(w.parts, func(name string, _ []byte) bool { return slices.Contains(dropped, name) })
+	return strings.Join(groups, " | ")
+}
+
+// step is a poll, with the runs that it has to start.
+type step struct {
+	second int64
+	files  []File
+	want   string
+}
+
+func poll(second int64, want string, files ...File) step { return step{second, files, want} }
+
+func (w *watcher) play(steps ...step) {
+	w.Helper()
+	for _, s := range steps {
+		if got := w.poll(s.second, s.files...); got != s.want {
+			w.Errorf("second %d: runs for %q, want %q; %s", s.second, got, s.want, w.last.Waits())
+		}
+	}
+}
+
+func (w *watcher) wantNote(text string) {
+	w.Helper()
+	if notes := strings.Join(w.last.Notes(), "\n"); !strings.Contains(notes, text) {
+		w.Errorf("no note has %q:\n%s", text, notes)
+	}
+}
+
+type scenario struct {
+	source state.Source
+	steps  []step
+}
+
+func playAll(t *testing.T, scenarios map[string]scenario) {
+	for name, s := range scenarios {
+		t.Run(name, func(t *testing.T) { (&watcher{T: t, source: s.source}).play(s.steps...) })
+	}
+}
+
+func TestWhenAFileGetsItsRun(t *testing.T) {
+	t.Parallel()
+	const day = 24 * 60 * 60
+	a, grown, b := at(0, "a", "1"), at(1, "a", "12"), at(0, "b", "2")
+	rest, batch := state.Source{Rest: 10_000}, state.Source{Rest: 10_000, Batch: state.BatchAll}
+	empty := at(0, "big.csv", "")
+	playAll(t, map[string]scenario{
+		"at rest":               {rest, []step{poll(0, "", a), poll(10, "", grown), poll(19, "", grown), poll(20, "a", grown), poll(99, "", grown)}},
+		"the clock goes back":   {rest, []step{poll(3600, "", a), poll(0, "", a), poll(10, "a", a), poll(-3600, "", a)}},
+		"renamed, then changed": {steps: []step{poll(0, "a", a, a), poll(1, "", a), poll(2, "a", grown)}},
+		"oldest first":          {steps: []step{poll(9, "z a b", at(2, "b", ""), at(2, "a", ""), at(1, "z", ""))}},
+		"a share that is away":  {steps: []step{poll(0, "a", a), poll(1, ""), poll(90*day, ""), poll(91*day, "", a)}},
+		"gone for long":         {steps: []step{poll(0, "a b", a, b), poll(1, "", b), poll(31*day, "", b), poll(32*day, "a", a, b)}},
+		"not those that exist":  {state.Source{SkipExisting: true}, []step{poll(0, "", a), poll(1, "b", a, b)}},
+		"none existed":          {state.Source{SkipExisting: true}, []step{poll(0, ""), poll(1, "a", a)}},
+		"a batch waits for all": {batch, []step{poll(0, "", a), poll(10, "", a, b), poll(20, "a b", a, b)}},
+		"but not forever":       {batch, []step{poll(0, "", b), poll(300, "", b, a), poll(310, "b", b, grown)}},
+		"a download by Firefox": {steps: []step{poll(0, "", empty, at(0, "big.Xy3_a.csv.part", "1")), poll(1, "big.csv", at(1, "big.csv", "12"))}},
+		"an empty file":         {steps: []step{poll(0, "big.csv", empty, at(0, "other.csv.part", "1"))}},
+	})
+}
+
+func TestContentDecidesWhenSizeAndTimeAreEqual(t *testing.T) {
+	t.Parallel()
+	one, two, three := at(0, "a", "1"), copied(5, at(0, "a", "2")), copied(9, at(0, "a", "3"))
+	rest, content := state.Source{Rest: 10_000}, state.Source{ByContent: true}
+	playAll(t, map[string]scenario{
+		"replaced":           {steps: []step{poll(0, "a", one), poll(1, ""), poll(5, "a", two), poll(6, "", two), poll(7, "a", copied(7, one))}},
+		"only a new ctime":   {steps: []step{poll(0, "a", one), poll(1, "", copied(1, one))}},
+		"touch":              {steps: []step{poll(0, "a", one), poll(1, "a", at(1, "a", "1"))}},
+		"a new path":         {steps: []step{poll(0, "a", one), poll(1, "b", movedTo("b", one)), poll(2, "sub/b", movedTo("sub/b", one))}},
+		"changes need rest":  {rest, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(20, "", three), poll(29, "", three), poll(30, "a", three)}},
+		"changed and back":   {rest, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(12, "", copied(12, one)), poll(99, "", copied(12, one))}},
+		"chmod all the time": {rest, []step{poll(0, "", one), poll(5, "", copied(5, one)), poll(10, "", copied(10, one)), poll(15, "a", copied(15, one))}},
+		"existing, replaced": {state.Source{SkipExisting: true}, []step{poll(0, "", one), poll(5, "a", two)}},
+
+		"by content: moved":    {content, []step{poll(0, "a", one), poll(1, "", movedTo("b", one)), poll(2, "", movedTo("b", one))}},
+		"by content: restored": {content, []step{poll(0, "a", one), poll(1, "", at(-1, "a", "1")), poll(5, "a", two)}},
+		"by content: twins":    {content, []step{poll(0, "a", one, at(1, "b", "1")), poll(1, "", one, at(1, "b", "1"))}},
+	})
+}
+
+func TestMovingAFileBelowThePatternDoesNotLoop(t *testing.T) {
+	t.Parallel()
+	a := at(0, "in/a", "1")
+	w := &watcher{T: t}
+	w.play(poll(0, "in/a", a), poll(1, "", movedTo("in/done/a", a)), poll(2, "", movedTo("Archive/2026/1-a", a)))
+	w.wantNote("moved to a subfolder after their run: /Archive/2026/1-a")
+	w.play(poll(3, "done/b", at(0, "done/b", "2")), poll(4, "in/alt/a", movedTo("in/alt/a", a)), poll(5, "", movedTo("in/alt/a", a)))
+	w.wantNote("started another run for moved or copied files")
+	w.play(poll(6, "", movedTo("in/alt/alt/a", a)), poll(7, "2026/12/12/a", movedTo("2026/12/12/a", a)), poll(8, "", at(8, "done/copy", "1")))
+
+	object := func(second int64, key string) File {
+		f := at(second, key, "1")
+		f.Path = "s3://bucket" + f.Path
+		return f
+	}
+	w = &watcher{T: t, source: state.Source{What: []string{"s3://bucket/**"}}}
+	w.play(poll(0, "a", object(0, "a")), poll(5, "", object(5, "done/a")))
+}
+
+func TestWideningThePattern(t *testing.T) {
+	t.Parallel()
+	old, missed, late := at(-100, "old.CSV", "1"), at(5, "missed.CSV", "2"), copied(9, at(-100, "late.csv", "3"))
+	for existing, want := range map[bool]string{true: "late.csv old.CSV missed.CSV", false: "late.csv missed.CSV"} {
+		w := &watcher{T: t, source: state.Source{What: []string{"/*.csv"}, SkipExisting: !existing}}
+		w.play(poll(0, "", old), poll(5, "", old, missed))
+		w.wantNote("skips files that do not match: /missed.CSV and 1 more")
+		w.source.What = []string{"/*.csv", "/*.CSV"}
+		w.play(poll(10, want, old, missed, late), poll(11, "", old, missed, late))
+		if !existing {
+			w.wantNote("because of existing=False; touch a file to get a run: /old.CSV")
+		}
+	}
+}
+
+// released returns the state that version 0.1.0 has after the runs of some files.
+func released(files ...File) map[string][]byte {
+	stamps, parts := map[identity]int64{}, map[string][]byte{}
+	for _, f := range files {
+		stamps[identityOf(f)] = started
+	}
+	encodeTable(parts, stampsPrefix, stamps, binary.AppendVarint)
+	return parts
+}
+
+func TestAnUpgradeStartsNoRun(t *testing.T) {
+	t.Parallel()
+	a, marker, unfinished := at(0, "a", "1"), at(1, "_SUCCESS", ""), at(2, "b", "1")
+	(&watcher{T: t, parts: released(a)}).play(poll(5, "", copied(3, a)), poll(6, "", copied(6, a)), poll(7, "a", copied(7, at(0, "a", "2"))))
+	(&watcher{T: t, parts: released(a), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", a, marker, unfinished), poll(99, "", a, marker, unfinished))
+	(&watcher{T: t, parts: released(), source: state.Source{SkipExisting: true}}).play(poll(5, "a", a))
+
+	// That version overlooked these files.
+	w := &watcher{T: t, parts: released(), source: state.Source{What: []string{"/[2026] in/*"}}}
+	w.play(poll(5, "", at(0, "[2026] in/a", "1")), poll(6, "[2026] in/b", at(0, "[2026] in/a", "1"), at(0, "[2026] in/b", "1")))
+	w.wantNote("had overlooked")
+	below := at(0, "day=1/a", "1")
+	(&watcher{T: t, parts: released(), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", below, marker), poll(99, "", below, marker))
+}
+
+// A node of version 0.1.0 reads only the stamps.
+func TestStampsAloneSayWhichFilesHadRuns(t *testing.T) {
+	t.Parallel()
+	a, b := at(0, "a", "1"), at(0, "b", "1")
+	w := &watcher{T: t, source: state.Source{Rest: 1000}}
+	w.play(poll(0, "", a), poll(1, "a", a, b))
+	maps.DeleteFunc(w.parts, func(name string, _ []byte) bool { return !strings.HasPrefix(name, "files ") })
+	if !maps.EqualFunc(w.parts, released(a), slices.Equal) {
+		t.Errorf("stamps %q, want %q", w.parts, released(a))
+	}
+}
+
+func TestFilesOnDisk(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	name := filepath.Join(dir, "a")
+	w := &watcher{T: t, source: state.Source{What: []string{dir}}}
+	// change writes a byte, and leaves the size and time as they were.
+	change := func(size, offset int64, b byte, want string) {
+		t.Helper()
+		before, _, _ := stat(name)
+		for now := before; now.Touched == before.Touched; now, _, _ = stat(name) { // ctime has a coarse clock
+			file, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY, 0o600)
+			must(t, err)
+			must(t, file.Truncate(size))
+			_, err = file.WriteAt([]byte{b}, offset)
+			must(t, err)
+			must(t, file.Close())
+			must(t, os.Chtimes(name, time.Unix(epoch, 0), time.Unix(epoch, 0)))
+		}
+		listing, _ := NewListing(&w.source)
+		p, _ := Parse(dir)
+		must(t, listing.AddFolder(t.Context(), p))
+		if got := w.compare(0, listing); got != want {
+			t.Errorf("after %d at %d of %d: runs for %q, want %q", b, offset, size, got, want)
+		}
+	}
+	change(5000, 2500, 0, "a")
+	change(5000, 2500, 0, "")
+	change(5000, 2500, 1, "a")
+	change(1<<40, 0, 0, "a") // sparse, and only sampled
+	change(1<<40, 1<<40-1, 1, "a")
+}
+
+func TestUnreadableFiles(t *testing.T) {
+	t.Parallel()
+	f := at(0, "dev", "1") // it opens, and reading it fails
+	f.ETag = ""
+	(&watcher{T: t}).play(poll(0, "dev", f), poll(1, "", copied(1, f)))
+	w := &watcher{T: t, source: state.Source{ByContent: true}}
+	if w.play(poll(0, "b", f, at(0, "b", "2"))); w.last.Err == nil {
+		t.Error("a file whose content is unknown is skipped silently")
+	}
+}
+
+// Files come, go and come back in numbers at which the tables are split and joined. Each gets one
+// run, and a new one rewrites one part of each table.
+func TestEachFileGetsOneRun(t *testing.T) {
+	t.Parallel()
+	rng, w, runs := rand.New(rand.NewPCG(1, 1)), &watcher{T: t}, map[string]int{}
+	var all []File
+	for i := range 9000 {
+		all = append(all, at(0, fmt.Sprint(i), "1"))
+	}
+	count := func(names string) {
+		for name := range strings.FieldsSeq(names) {
+			runs[name]++
+		}
+	}
+	for second := range int64(8) {
+		from := rng.IntN(1000 * int(second+1))
+		count(w.poll(second, all[from:from+rng.IntN(1000)]...))
+	}
+	count(w.poll(8, all...))
+	if counts := slices.Compact(slices.Sorted(maps.Values(runs))); len(runs) != len(all) || !slices.Equal(counts, []int{1}) {
+		t.Errorf("%d files have %v runs", len(runs), counts)
+	}
+	if w.poll(9, all...); w.written != 0 {
+		t.Errorf("a poll that finds nothing writes %d parts", w.written)
+	}
+	if w.poll(10, append(all, at(0, "new", "1"))...); w.written != 2 || len(w.parts) != 17 {
+		t.Errorf("one new file writes %d parts of %d", w.written, len(w.parts))
+	}
+	w.poll(11, all[0])
+	if w.poll(40*24*60*60, all[0]); len(w.parts) != 3 {
+		t.Errorf("%d parts are left for one file", len(w.parts))
+	}
+}

@@ -1,0 +1,242 @@
+package filescan
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// Times in milliseconds.
+const (
+	// A marked tree has to be unchanged for confirmRest if its marker was written last, and for
+	// copyRest if files followed the marker. rest= replaces both.
+	confirmRest, copyRest = 1000, 10_000
+	// maxCopyGap is how long after a marker the next file of the same copy can have been written.
+	maxCopyGap = 60 * 60 * 1000
+)
+
+// marksTree reports whether a marker is a name such as _SUCCESS, and not a suffix such as .done.
+func marksTree(marker string) bool { return marker != "" && !strings.HasPrefix(marker, ".") }
+
+var rsyncTemporary = regexp.MustCompile(`^\.(.+)\.[A-Za-z0-9]{6}$`)
+
+// rsyncTarget returns the path that a temporary file of rsync is going to get.
+func rsyncTarget(file string) (string, bool) {
+	if m := rsyncTemporary.FindStringSubmatch(path.Base(file)); m != nil {
+		return directory(file) + m[1], true
+	}
+	return "", false
+}
+
+func (p *Poll) waitForMarker(f File) {
+	p.report.wait("waits for a marker "+p.source.Marker+" that is not older than the file", f.Path)
+}
+
+// withOwnMarker returns the files that have a marker such as a.csv.done or a.done. A marker that is
+// older than its file belongs to an earlier file of that name.
+func (p *Poll) withOwnMarker(files []File) []File {
+	return slices.DeleteFunc(files, func(f File) bool {
+		for _, name := range []string{f.Path, strings.TrimSuffix(f.Path, path.Ext(f.Path))} {
+			if marker, ok := p.listing.markers[name+p.source.Marker]; ok && marker.Modified >= f.Modified {
+				return false
+			}
+		}
+		p.waitForMarker(f)
+		return true
+	})
+}
+
+// tree is a directory with a marker, and what is below it and has no nearer marker.
+type tree struct {
+	marker File
+	files  []File // new or changed
+	// temporary and other are sums of hashes of the files that get no run now.
+	temporary, other uint64
+	// overtaken means that a file was written after the marker.
+	overtaken bool
+	// incoming is a matching file that rsync has begun after the marker, and has not finished.
+	incoming string
+}
+
+// nearestMarker returns the marker in the directory of a file or above it, up to the pattern's.
+func (l *Listing) nearestMarker(f File) (File, bool) {
+	for dir := directory(f.Path); dir != "" && len(dir) >= f.root; dir = directory(dir[:len(dir)-1]) {
+		if marker, ok := l.markers[dir+l.source.Marker]; ok {
+			return marker, true
+		}
+	}
+	return File{}, false
+}
+
+// finishedTrees returns a group for each marked tree that is complete. The marker alone does not
+// show that: rsync and scp copy a finished tree in an order of their own.
+func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
+	m, l := p.memory, p.listing
+	// A marker that had its run has a stamp. Those from before an upgrade or existing=False count as such.
+	used := m.upgraded() || len(m.before) == 0 && p.source.SkipExisting
+	for _, marker := range l.markers {
+		id := identityOf(marker)
+		if p.present[id] = true; used {
+			m.stamps[id] = started
+		}
+	}
+	trees := map[string]*tree{}
+	for _, marker := range l.markers {
+		if !m.hadRun(identityOf(marker)) {
+			trees[marker.Path] = &tree{marker: marker}
+		}
+	}
+	for _, f := range candidates {
+		marker, ok := l.nearestMarker(f)
+		if !ok {
+			p.waitForMarker(f)
+			continue
+		}
+		if trees[marker.Path] == nil {
+			trees[marker.Path] = &tree{marker: marker}
+		}
+		trees[marker.Path].files = append(trees[marker.Path].files, f)
+	}
+	if len(trees) == 0 {
+		return nil
+	}
+	p.addNeighbors(trees)
+	for _, t := range trees {
+		if t.incoming != "" {
+			p.report.wait("waits for rsync to finish a file", t.incoming)
+		} else if p.dropUnmarked(t); len(t.files) > 0 {
+			groups = append(groups, Group{Files: p.settled(t), Marked: true, marker: t.marker})
+		} else if !m.hadRun(identityOf(t.marker)) {
+			p.expire(t)
+		}
+	}
+	return groups
+}
+
+// expire makes a marker without new files count as used once no copy can be following it.
+func (p *Poll) expire(t *tree) {
+	rested := min(p.unchangedFor(identityOf(t.marker)), p.unchangedFor(fact(t.marker.Path, "idle", t.temporary+t.other)))
+	if left := cmp.Or(p.source.Rest, copyRest) - rested; left > 0 {
+		p.again(left)
+	} else {
+		p.useMarker(t.marker)
+	}
+}
+
+// useMarker records that a marker says nothing about files that are written later.
+func (p *Poll) useMarker(marker File) {
+	p.memory.stamps[identityOf(marker)] = started
+	delete(p.memory.records, fact(marker.Path, "waiting", 0))
+}
+
+func (p *Poll) addNeighbors(trees map[string]*tree) {
+	var present map[string]bool
+	for _, f := range p.listing.neighbors {
+		marker, _ := p.listing.nearestMarker(f)
+		t := trees[marker.Path]
+		if t == nil {
+			continue
+		}
+		_, rsync := rsyncTarget(f.Path)
+		t.observe(f, rsync || isTemporary(path.Base(f.Path)))
+		// The random suffix of rsync nearly always has a capital, and names such as .env.sample have none.
+		final, suffix := p.listing.incoming[f.Path], path.Ext(f.Path)
+		if final == "" || suffix == strings.ToLower(suffix) || f.Touched < marker.Touched {
+			continue
+		}
+		if present == nil {
+			present = map[string]bool{}
+			for _, f := range p.listing.Files {
+				present[f.Path] = true
+			}
+		}
+		if !present[final] {
+			t.incoming = final
+		}
+	}
+}
+
+// observe records a file that gets no run now, but whose changes may mean that a copy continues.
+func (t *tree) observe(f File, temporary bool) {
+	if hash := xxhash.Sum64String(fmt.Sprint(f.Path, " ", f.Size, " ", f.Modified)); temporary {
+		t.temporary += hash
+	} else {
+		t.other += hash
+	}
+	t.overtaken = t.overtaken || f.Touched > t.marker.Touched
+}
+
+// dropUnmarked removes the files that are newer than the marker, unless they were copied with it: a
+// copy that does not preserve times makes the marker older than the files that follow it.
+func (p *Poll) dropUnmarked(t *tree) {
+	newer := func(f File) bool { return f.Modified > t.marker.Modified }
+	ownTime := t.marker.Touched/1e6-t.marker.Modified < 2000 // some file systems round to two seconds
+	followed := slices.ContainsFunc(t.files, func(f File) bool { return newer(f) && f.Modified-t.marker.Modified <= maxCopyGap })
+	// Once a part of such a copy had its runs, the file that followed the marker may be among them.
+	followed = followed || p.memory.records[copiedWith(t.marker)].since != 0
+	used := p.memory.hadRun(identityOf(t.marker))
+	if ownTime && followed && !used {
+		p.unchangedFor(copiedWith(t.marker))
+		return
+	}
+	t.files = slices.DeleteFunc(t.files, func(f File) bool {
+		if newer(f) {
+			p.waitForMarker(f)
+			t.observe(f, !used) // scp -p sets the time when the file is complete
+		}
+		return newer(f)
+	})
+}
+
+func copiedWith(marker File) identity { return fact(marker.Path, "copied", uint64(marker.Modified)) }
+
+// settled returns the files of a tree if it has stopped changing.
+func (p *Poll) settled(t *tree) []File {
+	markerAge := p.unchangedFor(identityOf(t.marker))
+	rested := min(markerAge, p.unchangedFor(fact(t.marker.Path, "temporary", t.temporary)))
+	rest := int64(confirmRest)
+	for _, f := range t.files {
+		rested = min(rested, p.now-p.memory.records[identityOf(f)].since)
+		t.overtaken = t.overtaken || f.Touched > t.marker.Touched
+	}
+	if t.overtaken {
+		rest = copyRest
+	}
+	rest = cmp.Or(p.source.Rest, rest)
+	// Files that do not match may be part of a copy, or a log that never stops growing.
+	if other := p.unchangedFor(fact(t.marker.Path, "other", t.other)); rested < gatherFor {
+		rested = min(rested, other)
+	}
+	// A writer that renews the marker after each file may never pause.
+	if renewed := p.unchangedFor(fact(t.marker.Path, "waiting", 0)) > markerAge; renewed && rested < rest && p.source.Rest == 0 {
+		done := slices.DeleteFunc(slices.Clone(t.files), func(f File) bool { return f.Touched > t.marker.Touched })
+		if len(done) > 0 {
+			return done
+		}
+	}
+	if rested >= rest {
+		return t.files
+	}
+	p.again(rest - rested)
+	for _, f := range t.files {
+		p.report.wait(untilUnchanged(rest)+" in the marked folder", f.Path)
+	}
+	return nil
+}
+
+// fact returns an identity for an observation about a tree, so that it can have a record.
+func fact(marker, name string, value uint64) identity {
+	return identityOf(File{Path: marker + "\x00" + name, Size: int64(value)})
+}
+
+// unchangedFor returns for how many milliseconds each poll has asked for this identity.
+func (p *Poll) unchangedFor(id identity) int64 {
+	since := min(cmp.Or(p.memory.records[id].since, p.now), p.now)
+	p.present[id], p.memory.records[id] = true, record{since: since}
+	return p.now - since
+}

@@ -1,0 +1,85 @@
+package filescan
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+var success = state.Source{What: []string{"/**/*.json"}, Marker: "_SUCCESS", Batch: state.BatchAll}
+
+func TestMarkers(t *testing.T) {
+	t.Parallel()
+	a, grown, b := at(0, "a.csv", "1"), at(1, "a.csv", "12"), at(0, "b.csv", "2")
+	part, marker, later := at(0, "x/a.json", "1"), at(1, "x/_SUCCESS", ""), at(20, "x/b.json", "2")
+	two := []File{part, marker, at(0, "y/day=1/a.json", "1"), at(0, "y/day=2/a.json", "1"), at(1, "y/_SUCCESS", ""), at(0, "z/a.json", "1")}
+	second, hidden := []File{at(3590, "x/a.json", "3"), at(3591, "x/_SUCCESS", ""), at(3592, "x/b.json", "4")}, at(2, "x/.data.sha256", "")
+	slow := success
+	slow.Rest = 60_000
+	playAll(t, map[string]scenario{
+		"a suffix": {state.Source{Marker: ".done"}, []step{poll(0, "", a, b), poll(1, "a.csv b.csv", a, b, at(0, "a.csv.done", ""), at(0, "b.done", "")),
+			poll(2, "", grown, at(0, "a.csv.done", "")), poll(3, "a.csv", grown, at(2, "a.csv.done", ""))}},
+		"a run for each tree": {success, []step{poll(1, "", two...), poll(2, "x/a.json | y/day=1/a.json y/day=2/a.json", two...)}},
+		"a used marker": {success, []step{poll(1, "", part, marker), poll(2, "x/a.json", part, marker), poll(3, "", marker),
+			poll(20, "", marker, later), poll(99, "", marker, later), poll(100, "", at(100, "x/_SUCCESS", ""), later), poll(101, "x/b.json", at(100, "x/_SUCCESS", ""), later)}},
+		"a marker without files":   {success, []step{poll(1, "", marker), poll(11, "", marker), poll(20, "", marker, later), poll(99, "", marker, later)}},
+		"the next export, by scp":  {success, []step{poll(1, "", part, marker), poll(2, "x/a.json", part, marker), poll(3600, "", second...), poll(3610, "x/a.json x/b.json", second...)}},
+		"a hidden file":            {state.Source{Marker: "_SUCCESS"}, []step{poll(2, "", part, marker, hidden), poll(12, "x/a.json", part, marker, hidden)}},
+		"yesterday's marker":       {success, []step{poll(20, "", at(-86400, "x/_SUCCESS", ""), later), poll(99, "", at(-86400, "x/_SUCCESS", ""), later)}},
+		"an old marker, preserved": {success, []step{poll(20, "", copied(20, marker), later), poll(99, "", copied(20, marker), later)}},
+		"rest":                     {slow, []step{poll(1, "", part, marker), poll(60, "", part, marker), poll(61, "x/a.json", part, marker)}},
+		"rsync has stalled":        {success, []step{poll(1, "", part, marker, at(1, "x/.b.json.Ab3dEf", "")), poll(999, "", part, marker, at(1, "x/.b.json.Ab3dEf", ""))}},
+		"a marker after each file": {success, []step{poll(1, "", part, marker), poll(21, "x/a.json x/b.json", part, later, at(21, "x/_SUCCESS", ""), at(22, "x/c.json", ""))}},
+		"a log that keeps growing": {success, []step{poll(2, "", part, marker, at(2, "x/log", "1")), poll(200, "", part, marker, at(200, "x/log", "12")),
+			poll(302, "x/a.json", part, marker, at(302, "x/log", "123"))}},
+	})
+}
+
+// A finished tree is copied file by file in any order, with or without times and temporary names,
+// while polls come at any time. It gets one run, with all its files.
+func TestACopiedTreeGetsOneRun(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		names := []string{"e/_SUCCESS", "e/p0.json", "e/p1.json", "e/d/p2.json", "e/d/p3.json", "e/big.bin"}
+		rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+		keepTimes, temporary, every := rng.IntN(2) == 0, rng.IntN(2) == 0, 1+rng.Int64N(15)
+		w, second := &watcher{T: t, source: success}, int64(0)
+		var done []File
+		var runs []string
+		tick := func(files ...File) {
+			if second++; second%every == 0 {
+				if got := w.poll(second, append(slices.Clone(done), files...)...); got != "" {
+					runs = append(runs, got)
+				}
+			}
+		}
+		for _, name := range names {
+			size, partial := rng.IntN(25), name
+			if name == "e/_SUCCESS" {
+				size = 0
+			}
+			if slash := strings.LastIndexByte(name, '/'); temporary {
+				partial = name[:slash+1] + "." + name[slash+1:] + ".Ab3dEf"
+			}
+			for n := range size {
+				tick(at(second, partial, strings.Repeat("x", n)))
+			}
+			f := at(second, name, strings.Repeat("x", size))
+			if keepTimes {
+				f = copied(second, at(-1000, name, strings.Repeat("x", size)))
+			}
+			done = append(done, f)
+			tick()
+		}
+		for range 60 {
+			tick()
+		}
+		if len(runs) != 1 || strings.Count(runs[0], ".json") != 4 {
+			t.Fatalf("seed %d: %v, times %t, temporary names %t, every %d s: runs for %q", seed, names, keepTimes, temporary, every, runs)
+		}
+	}
+}

@@ -1,0 +1,223 @@
+package filescan
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+const (
+	// keepGone is how long a file is remembered after it has gone, in milliseconds. A share that is
+	// not mounted looks like an empty directory, and its files must not be new when they come back.
+	keepGone = 30 * 24 * 60 * 60 * 1000
+	// maxGone is how many such files are remembered: those that went last.
+	maxGone = MaxFiles
+	// A table has a part for about each perPart files, so that a new file replaces only small blobs.
+	perPart, maxParts = 2000, 64
+)
+
+// The names of the parts. Version 0.1.0 reads and writes only the stamps, and leaves the other parts
+// as they are. So the stamps alone say which files had a run, and a record may be missing.
+const (
+	stampsPrefix  = "files "
+	recordsPrefix = "file records "
+	scopePart     = "file patterns"
+)
+
+// identity stands for the path, size and modification time of a file.
+type identity [12]byte
+
+func identityOf(f File) identity {
+	text := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(f.Path), uint64(f.Size)), uint64(f.Modified))
+	sum := sha256.Sum256(text)
+	return identity(sum[:len(identity{})])
+}
+
+// started is the stamp of a file that had its run and is still there. A negative stamp says since
+// when such a file is gone. Version 0.1.0 also writes positive ones, for files that have no run yet.
+const started = 0
+
+// record is what is known of a file besides its identity.
+type record struct {
+	// version is a hash of the ctime or ETag at which latest was read.
+	version uint32
+	// shape is a hash of the size and modification time, which a file keeps when it is moved.
+	shape  uint32
+	remark remark
+	// processed is the content that had a run.
+	processed, latest digest
+	// since is the log time from which the file has been unchanged, while it waits for its run.
+	since int64
+}
+
+func versionOf(f File) uint32 { return uint32(xxhash.Sum64String(f.ETag)) ^ hashNumbers(f.Touched, 0) }
+func shapeOf(f File) uint32   { return hashNumbers(f.Size, f.Modified) }
+
+func hashNumbers(a, b int64) uint32 {
+	var text [16]byte
+	binary.BigEndian.PutUint64(text[:], uint64(a))
+	binary.BigEndian.PutUint64(text[8:], uint64(b))
+	return uint32(xxhash.Sum64(text[:]))
+}
+
+// Memory is the state of a file trigger.
+//
+// The parts of its two tables are JSON strings in base64. Each is a sorted list of identities, each
+// of which is followed by its stamp or record.
+type Memory struct {
+	stamps  map[identity]int64
+	records map[identity]record
+	scope   scope
+	before  map[string][]byte
+}
+
+// IsPart reports whether a part of a trigger's state is about files.
+func IsPart(name string) bool {
+	return strings.HasPrefix(name, stampsPrefix) || strings.HasPrefix(name, recordsPrefix) || name == scopePart
+}
+
+// Load reads the parts of a trigger's state, by name.
+func Load(parts map[string][]byte) (*Memory, error) {
+	files := len(parts) / 2 * perPart // an estimate
+	m := &Memory{stamps: make(map[identity]int64, files), records: make(map[identity]record, files), before: parts}
+	for name, text := range parts {
+		var err error
+		switch {
+		case name == scopePart:
+			err = json.Unmarshal(text, &m.scope)
+		case strings.HasPrefix(name, recordsPrefix):
+			err = decodeTable(text, m.records, decodeRecord)
+		default:
+			err = decodeTable(text, m.stamps, binary.Varint)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("the part %q of its state cannot be read: %w", name, err)
+		}
+	}
+	return m, nil
+}
+
+// hadRun reports whether a file with this identity had a run, or was deliberately left without one.
+func (m *Memory) hadRun(id identity) bool {
+	stamp, ok := m.stamps[id]
+	return ok && stamp <= started
+}
+
+// sweep records which files are gone, and forgets those that have been gone for long.
+func (m *Memory) sweep(present map[identity]bool, anyFiles bool, now int64) {
+	var gone []identity
+	for id, stamp := range m.stamps {
+		switch {
+		case stamp > started:
+			delete(m.stamps, id)
+		case present[id]:
+			m.stamps[id] = started
+		case stamp < started && now+stamp > keepGone && anyFiles: // an empty directory may be an unmounted share
+			delete(m.stamps, id)
+		case stamp == started:
+			m.stamps[id] = -now
+			fallthrough
+		default:
+			gone = append(gone, id)
+		}
+	}
+	if len(gone) > maxGone {
+		slices.SortFunc(gone, func(a, b identity) int { return int(m.stamps[a] - m.stamps[b]) })
+		for _, id := range gone[maxGone:] {
+			delete(m.stamps, id)
+		}
+	}
+	for id := range m.records {
+		if !present[id] && !m.hadRun(id) {
+			delete(m.records, id)
+		}
+	}
+}
+
+// Changes returns the parts that differ from the loaded ones, and the names of those that are no
+// longer needed.
+func (m *Memory) Changes() (changed map[string][]byte, dropped []string) {
+	changed = map[string][]byte{}
+	encodeTable(changed, stampsPrefix, m.stamps, binary.AppendVarint)
+	encodeTable(changed, recordsPrefix, m.records, appendRecord)
+	changed[scopePart], _ = json.Marshal(m.scope) // strings and a number
+	for name, old := range m.before {
+		if text, needed := changed[name]; !needed {
+			dropped = append(dropped, name)
+		} else if bytes.Equal(text, old) {
+			delete(changed, name)
+		}
+	}
+	slices.Sort(dropped)
+	return changed, dropped
+}
+
+func encodeTable[V any](parts map[string][]byte, prefix string, table map[identity]V, appendValue func([]byte, V) []byte) {
+	count := 1
+	for count < maxParts && count*perPart < len(table) {
+		count *= 2
+	}
+	groups := make([][]identity, count)
+	for id := range table {
+		groups[int(id[0])%count] = append(groups[int(id[0])%count], id)
+	}
+	for i, ids := range groups {
+		slices.SortFunc(ids, func(a, b identity) int { return bytes.Compare(a[:], b[:]) })
+		raw := []byte{}
+		for _, id := range ids {
+			raw = appendValue(append(raw, id[:]...), table[id])
+		}
+		parts[fmt.Sprint(prefix, i)], _ = json.Marshal(raw) // bytes cannot fail
+	}
+}
+
+// decodeTable reads a part. decode returns a value and its length, which is not positive on failure.
+func decodeTable[V any](text []byte, table map[identity]V, decode func([]byte) (V, int)) error {
+	var raw []byte
+	if err := json.Unmarshal(text, &raw); err != nil {
+		return err
+	}
+	for size := len(identity{}); len(raw) > 0; {
+		value, n := decode(raw[min(size, len(raw)):])
+		if n <= 0 {
+			return errors.New("it is truncated")
+		}
+		table[identity(raw[:size])], raw = value, raw[size+n:]
+	}
+	return nil
+}
+
+// appendRecord writes version, shape, remark, processed and since. latest follows if since is set;
+// otherwise it equals processed.
+func appendRecord(raw []byte, r record) []byte {
+	raw = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(raw, r.version), r.shape)
+	raw = binary.AppendVarint(append(append(raw, byte(r.remark)), r.processed[:]...), r.since)
+	if r.since != 0 {
+		raw = append(raw, r.latest[:]...)
+	}
+	return raw
+}
+
+func decodeRecord(raw []byte) (r record, n int) {
+	const fixed = 9 + len(digest{})
+	if r.since, n = binary.Varint(raw[min(fixed, len(raw)):]); n <= 0 {
+		return r, 0
+	}
+	r.version, r.shape, r.remark = binary.BigEndian.Uint32(raw), binary.BigEndian.Uint32(raw[4:]), remark(raw[8])
+	r.processed, n = digest(raw[9:]), fixed+n
+	if r.latest = r.processed; r.since == 0 {
+		return r, n
+	}
+	if len(raw) < n+len(digest{}) {
+		return r, 0
+	}
+	r.latest = digest(raw[n:])
+	return r, n + len(digest{})
+}

@@ -1,0 +1,108 @@
+package filescan
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/storage/s3"
+)
+
+const wildcards = "*?["
+
+// Pattern names files as a shell does: with *, ?, [...], and ** for any number of directories.
+type Pattern struct {
+	// Folder is the part without wildcards. It ends with a slash.
+	Folder string
+	parts  []string
+}
+
+// Parse reads a pattern. One that ends with a slash means all files of that directory.
+func Parse(text string) (Pattern, error) {
+	switch bucket, rest, err := s3.Split(text); {
+	case err == nil && strings.ContainsAny(bucket, wildcards):
+		return Pattern{}, fmt.Errorf("%s: the name of a bucket has no wildcards", text)
+	case err == nil:
+		text = "s3://" + bucket + "/" + rest
+	case s3.Is(text):
+		return Pattern{}, err
+	case !strings.HasPrefix(text, "/"):
+		return Pattern{}, fmt.Errorf("%s begins neither with / nor with s3://", text)
+	}
+	p := Pattern{Folder: directory(literalPrefix(text))}
+	var err error
+	if p.parts, err = split(text[len(p.Folder):]); err != nil {
+		return Pattern{}, fmt.Errorf("%s %w", text, err)
+	}
+	switch last := &p.parts[len(p.parts)-1]; *last {
+	case "":
+		*last = "*"
+	case "**":
+		p.parts = append(p.parts, "*")
+	}
+	return p, nil
+}
+
+// split returns the parts of a pattern between its slashes.
+func split(text string) ([]string, error) {
+	parts := slices.CompactFunc(strings.Split(text, "/"), func(a, b string) bool { return a == "**" && b == "**" })
+	for _, part := range parts {
+		if _, err := path.Match(goSyntax(part), ""); err != nil {
+			return nil, errors.New("has a [ without its ]: write [[] for the sign itself")
+		}
+	}
+	return parts, nil
+}
+
+// goSyntax converts a part of a pattern to the syntax of path.Match.
+func goSyntax(part string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(part, `\`, `\\`), "[!", "[^")
+}
+
+// literalPrefix returns the text before the first wildcard.
+func literalPrefix(text string) string {
+	if at := strings.IndexAny(text, wildcards); at >= 0 {
+		return text[:at]
+	}
+	return text
+}
+
+// directory returns a path up to and including its last slash.
+func directory(name string) string { return name[:strings.LastIndexByte(name, '/')+1] }
+
+// asDirectory returns the pattern for all files of the directory that p names, if p can be a plain name.
+func (p Pattern) asDirectory() (Pattern, bool) {
+	name := strings.Join(p.parts, "/")
+	return Pattern{Folder: p.Folder + name + "/", parts: []string{"*"}}, !strings.ContainsAny(name, "*?")
+}
+
+// matchName reports whether a name matches a part of a pattern. A name such as "[2026] in" also
+// matches itself.
+func matchName(part, name string) bool {
+	ok, _ := path.Match(goSyntax(part), name) // split has checked it
+	return ok || part == name
+}
+
+// matches reports whether the names of a path match the parts of a pattern or, with dir, whether
+// something below that path can. As in a shell, wildcards do not match names that begin with a dot.
+func matches(parts, names []string, dir bool) bool {
+	if len(names) == 0 || len(parts) == 0 {
+		return len(names) == 0 && dir == (len(parts) > 0)
+	}
+	hidden := strings.HasPrefix(names[0], ".") && !strings.HasPrefix(parts[0], ".")
+	if parts[0] == "**" {
+		return matches(parts[1:], names, dir) || !hidden && matches(parts, names[1:], dir)
+	}
+	return !hidden && matchName(parts[0], names[0]) && matches(parts[1:], names[1:], dir)
+}
+
+// covers reports whether the pattern matches the whole path of a file.
+func (p Pattern) covers(file string) bool {
+	if dir, plain := p.asDirectory(); plain && directory(file) == dir.Folder {
+		return true
+	}
+	rest, below := strings.CutPrefix(file, p.Folder)
+	return below && matches(p.parts, strings.Split(rest, "/"), false)
+}

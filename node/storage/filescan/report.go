@@ -1,0 +1,109 @@
+package filescan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// remark says what is unusual about a processed file. The numbers are stored.
+type remark byte
+
+const (
+	remarkNone remark = iota
+	remarkWidened
+	remarkMoved
+	remarkDuplicate
+	remarkRepeated
+	remarkOverlooked
+)
+
+var remarkTexts = map[remark]string{
+	remarkNone:       "skips known files that have not changed",
+	remarkWidened:    "skips old files that match since the pattern was changed, because of existing=False; touch a file to get a run",
+	remarkOverlooked: "skips files that the version before the upgrade had overlooked; touch a file, and then its marker if it has one, to get a run",
+	remarkMoved:      "skips files that were moved to a subfolder after their run",
+	remarkDuplicate:  "skips files whose content has had a run",
+	remarkRepeated:   `started another run for moved or copied files, which exclude= or identity="content" prevents`,
+}
+
+// tally counts files, and keeps one as an example.
+type tally struct {
+	example string
+	count   int
+}
+
+func (t *tally) add(path string) {
+	if t.count++; t.count == 1 || path < t.example {
+		t.example = path
+	}
+}
+
+// report collects why files have got no run in a poll.
+type report struct {
+	waiting    map[string]tally // by reason
+	known      map[remark]tally
+	newest     map[remark]int64 // the modification times of the examples in known
+	unreadable tally
+}
+
+func (r *report) wait(reason, path string) {
+	t := r.waiting[reason]
+	t.add(path)
+	r.waiting[reason] = t
+}
+
+func (r *report) addKnown(f File, why remark) {
+	t := r.known[why]
+	if t.count++; t.count == 1 || f.Modified > r.newest[why] {
+		t.example, r.newest[why] = f.Path, f.Modified
+	}
+	r.known[why] = t
+}
+
+// Waits says what new files are waiting for, "" if none are.
+func (p *Poll) Waits() string {
+	var reasons []string
+	for _, reason := range slices.Sorted(maps.Keys(p.report.waiting)) {
+		t := p.report.waiting[reason]
+		reasons = append(reasons, reason+": "+Some(t.example, t.count))
+	}
+	return strings.Join(reasons, "; ")
+}
+
+// Notes says which files the poll has skipped, and why.
+func (p *Poll) Notes() (notes []string) {
+	note := func(text string, t tally) {
+		if t.count > 0 && text != "" {
+			notes = append(notes, text+": "+Some(t.example, t.count))
+		}
+	}
+	for _, why := range slices.Sorted(maps.Keys(p.report.known)) {
+		note(remarkTexts[why], p.report.known[why])
+	}
+	l := p.listing
+	for _, f := range l.Files {
+		delete(l.unmatched, f.Path) // another pattern matches it
+	}
+	var unmatched tally
+	for name := range l.unmatched {
+		unmatched.add(name)
+	}
+	note("skips files that do not match", unmatched)
+	note("skips excluded, temporary and system names", l.excluded)
+	note("skips folders that it may not read", l.unreadable)
+	note("cannot read files that may have changed", p.report.unreadable)
+	return notes
+}
+
+// Some names several files by one of them.
+func Some(example string, count int) string {
+	if example = strings.ReplaceAll(Printable(example), "\n", `\n`); count == 1 {
+		return example
+	}
+	return fmt.Sprintf("%s and %d more", example, count-1)
+}
+
+// Printable replaces the bytes of a path that are not UTF-8.
+func Printable(path string) string { return strings.ToValidUTF8(path, "\uFFFD") }

@@ -1,0 +1,53 @@
+package filescan
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/storage/s3"
+)
+
+// scope is what a trigger watched at its latest poll.
+type scope struct {
+	Patterns []string `json:"patterns"`
+	Exclude  []string `json:"exclude,omitempty"`
+	// Since is the log time of its first poll, and 0 in state that version 0.1.0 wrote.
+	Since int64 `json:"since"`
+}
+
+// widened returns a function that reports whether a file is older than the trigger, and matches only
+// because the patterns have changed. It returns nil if they have not.
+func (old scope) widened(s *state.Source) func(File) bool {
+	if old.Since == 0 || slices.Equal(old.Patterns, s.What) && slices.Equal(old.Exclude, s.Exclude) {
+		return nil
+	}
+	var patterns []Pattern
+	for _, text := range old.Patterns {
+		if p, err := Parse(text); err == nil {
+			patterns = append(patterns, p)
+		}
+	}
+	exclusions, _ := ParseExclusions(old.Exclude) // they were valid at that poll
+	return func(f File) bool {
+		return f.Modified < old.Since && !slices.ContainsFunc(patterns, func(p Pattern) bool {
+			return p.covers(f.Path) && !exclusions.match(p.Folder, f.Path[len(p.Folder):])
+		})
+	}
+}
+
+// upgraded reports whether the latest poll was the last of version 0.1.0.
+func (m *Memory) upgraded() bool { return m.scope.Since == 0 && len(m.before) > 0 }
+
+// overlookedBeforeUpgrade reports whether version 0.1.0 would never have started a run for a file:
+// its marker is in a parent directory, its pattern is the plain name of a directory in S3, or its
+// pattern spells out a name with brackets. Such files may be years old.
+func (l *Listing) overlookedBeforeUpgrade(f File) bool {
+	if marker, ok := l.nearestMarker(f); ok && marksTree(l.source.Marker) && directory(marker.Path) != directory(f.Path) && marker.Modified >= f.Modified {
+		return true
+	}
+	return slices.ContainsFunc(l.source.What, func(text string) bool {
+		literal, _, _ := strings.Cut(text, "*")
+		return s3.Is(text) && directory(f.Path) == text+"/" || strings.Contains(literal, "[") && strings.HasPrefix(f.Path, literal)
+	})
+}

@@ -1,0 +1,113 @@
+// Package streams reads the items of streams from the state and the archive of a node, for its agent and for workers that are attached to it.
+package streams
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// Source reads the items. Fresh gives a view with everything that is committed by now.
+type Source struct {
+	Store   *state.Store
+	Fresh   func(context.Context) (*state.View, error)
+	Archive *archive.Reader
+}
+
+// Next gives the items from the given one on, at most so many, as soon as there are any. If none follow, it gives the reason.
+func (n Source) Next(ctx context.Context, workspace, stream string, item int64, most int) ([]state.Value, *state.Ending, error) {
+	id, _ := state.ParseStreamID(stream)
+	for asked := false; ; {
+		view, err := n.Archive.WithRun(ctx, n.Store.View().Watching(), id.Run)
+		if err != nil {
+			return nil, unreadable(fmt.Errorf("run %s is archived and cannot be read now: %w", id.Run, err)), ctx.Err()
+		}
+		s := view.Stream(id)
+		if view.Run(id.Run) == nil { // it is being archived or restored, so some of the items may be missing
+			s = nil
+		}
+		if s == nil && !asked { // this node may be a moment behind the leader
+			_, err := n.Fresh(ctx)
+			if asked = err == nil; !asked && !clock.Pause(ctx, lookAgainSoon) {
+				return nil, nil, ctx.Err()
+			}
+			continue
+		}
+		if s == nil || view.Project(s.Workspace) != view.Project(workspace) {
+			return nil, &state.Ending{Reason: "not_found"}, nil
+		}
+		items, err := n.Archive.Items(ctx, view, id, item)
+		if len(items) > 0 {
+			return items[:min(most, len(items))], nil, nil
+		}
+		if err != nil && ctx.Err() == nil {
+			return nil, unreadable(err), nil
+		}
+		if ending := scheduler.StreamEnding(view, s); ending != nil {
+			return nil, ending, nil
+		}
+		if err := view.Changed().Wait(ctx); err != nil {
+			return nil, nil, err
+		}
+	}
+}
+
+// unreadable is the ending that readers get if the items of a stream cannot be read.
+func unreadable(err error) *state.Ending {
+	return &state.Ending{Reason: scheduler.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: err.Error()}}
+}
+
+// Workspace gives the workspace of a session, which may have been opened a moment ago.
+func (n Source) Workspace(ctx context.Context, session string) string {
+	for ctx.Err() == nil {
+		if s := n.Store.View().Session(session); s != nil {
+			return s.Workspace
+		}
+		clock.Pause(ctx, lookAgainSoon)
+	}
+	return ""
+}
+
+// Reads answers a worker's requests for items of streams.
+type Reads struct {
+	Source    Source
+	Workspace func(context.Context) string
+	Send      func(*wire.Frame)
+
+	mu   sync.Mutex // guards the rest
+	Open map[uint64]context.CancelFunc
+}
+
+// Read answers one request.
+func (r *Reads) Read(ctx context.Context, q *wire.ReadStream) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if q.Over {
+		if stop := r.Open[q.Number]; stop != nil {
+			stop()
+		}
+		return
+	}
+	ctx, stop := context.WithCancel(ctx)
+	r.Open[q.Number] = stop
+	go func() {
+		items, ending, err := r.Source.Next(ctx, r.Workspace(ctx), q.Stream, max(q.Item, 0), max(q.Most, 1)) // a worker may say anything
+		if err == nil {
+			r.Send(&wire.Frame{StreamPart: &wire.StreamPart{Number: q.Number, Items: items, Ending: ending}})
+		}
+		stop()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.Open, q.Number)
+	}()
+}
+
+const lookAgainSoon = 50 * time.Millisecond

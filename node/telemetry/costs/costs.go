@@ -1,0 +1,149 @@
+// Package costs adds up what runs have used, by workflow, task, person, label or node.
+package costs
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/storage/archive"
+)
+
+const (
+	// periods is into how many equal parts the time is divided for charts.
+	periods = 30
+	// trendAfter is from how many runs on a trend is given.
+	trendAfter = 6
+)
+
+// grouping names the rows in which a part of a run counts.
+type grouping func(*archive.Run, archive.Cost) []string
+
+var groupings = map[string]grouping{
+	"workflow": func(r *archive.Run, _ archive.Cost) []string { return []string{r.Module + "/" + r.Target} },
+	"task":     func(_ *archive.Run, c archive.Cost) []string { return []string{c.Task} },
+	"run":      func(r *archive.Run, _ archive.Cost) []string { return []string{r.Run} },
+	"node":     func(_ *archive.Run, c archive.Cost) []string { return []string{c.Node} },
+	"person":   func(r *archive.Run, _ archive.Cost) []string { return []string{r.Person} },
+	"label":    byLabel(""),
+}
+
+// byLabel has a row for each value of a label, or of all labels if the name is empty.
+func byLabel(name string) grouping {
+	return func(r *archive.Run, _ archive.Cost) (rows []string) {
+		for key, value := range r.Labels {
+			if name == "" || key == name {
+				rows = append(rows, key+"="+value)
+			}
+		}
+		if len(rows) == 0 {
+			return []string{""}
+		}
+		return rows
+	}
+}
+
+// Sum adds up runs.
+type Sum struct {
+	by    string
+	names grouping
+	rows  map[string]*row
+	total row
+}
+
+// row has the sum of some runs, and what is needed of each for medians.
+type row struct {
+	sum     archive.Cost
+	samples []sample
+	latest  *archive.Run // that was counted
+}
+
+type sample struct{ at, cpu, memory int64 }
+
+// NewSum begins a sum. by is workflow, task, run, person, label, label:NAME or node.
+func NewSum(by string) (*Sum, error) {
+	names := groupings[by]
+	if label, ok := strings.CutPrefix(by, "label:"); ok && label != "" {
+		names = byLabel(label)
+	}
+	if names == nil {
+		return nil, fmt.Errorf("costs cannot be added up by %q: give workflow, task, run, person, node, label, or label:NAME for one label", by)
+	}
+	return &Sum{by: by, names: names, rows: map[string]*row{}}, nil
+}
+
+// Add counts a run in.
+func (s *Sum) Add(run *archive.Run) {
+	for _, c := range run.Costs {
+		s.total.add(run, c)
+		for _, name := range s.names(run, c) {
+			if s.rows[name] == nil {
+				s.rows[name] = &row{}
+			}
+			s.rows[name].add(run, c)
+		}
+	}
+}
+
+func (r *row) add(run *archive.Run, c archive.Cost) {
+	r.sum.Add(c)
+	if r.latest != run {
+		r.latest, r.samples = run, append(r.samples, sample{at: run.CreatedAt})
+	}
+	one := &r.samples[len(r.samples)-1]
+	one.cpu, one.memory = one.cpu+c.CPU, max(one.memory, c.Memory)
+}
+
+// Document has at most so many rows, those with the most processor time first. The charts go from since to until.
+func (s *Sum) Document(since, until int64, most int) client.Costs {
+	names := slices.SortedFunc(maps.Keys(s.rows), func(a, b string) int {
+		return cmp.Or(cmp.Compare(s.rows[b].sum.CPU, s.rows[a].sum.CPU), strings.Compare(a, b))
+	})
+	doc := client.Costs{By: s.by, Since: since, Until: until, Rows: []client.Cost{}, More: max(0, len(names)-most), Total: s.total.document("", since, until)}
+	for _, name := range names[:len(names)-doc.More] {
+		doc.Rows = append(doc.Rows, s.rows[name].document(name, since, until))
+	}
+	return doc
+}
+
+func (r *row) document(name string, since, until int64) client.Cost {
+	slices.SortFunc(r.samples, func(a, b sample) int { return cmp.Compare(a.at, b.at) })
+	doc := client.Cost{Name: name, Runs: len(r.samples), Attempts: int(r.sum.Attempts), OutOfMemory: int(r.sum.Starved), MemoryMiBSeconds: r.sum.MemoryTime,
+		CPUMs: r.sum.CPU / 1000, ReadBytes: r.sum.Read, WrittenBytes: r.sum.Written, MemoryHighest: r.sum.Memory, Exact: r.sum.Exact,
+		CPUMsOverTime: make([]int64, periods), MemoryOverTime: make([]int64, periods)}
+	var cpu, memory []int64
+	for _, s := range r.samples {
+		if cpu = append(cpu, s.cpu); s.memory > 0 {
+			memory = append(memory, s.memory)
+		}
+		i := min(max(0, s.at-since)*periods/max(1, until-since), periods-1)
+		doc.CPUMsOverTime[i] += s.cpu
+		doc.MemoryOverTime[i] = max(doc.MemoryOverTime[i], s.memory)
+	}
+	for i := range doc.CPUMsOverTime {
+		doc.CPUMsOverTime[i] /= 1000
+	}
+	doc.CPUMsMedian, doc.CPUTrend, doc.MemoryMedian, doc.MemoryTrend = median(cpu)/1000, trend(cpu), median(memory), trend(memory)
+	return doc
+}
+
+func median(values []int64) int64 {
+	if len(values) == 0 {
+		return 0
+	}
+	sorted := slices.Sorted(slices.Values(values))
+	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+}
+
+// trend is by how many percent the median of the later half of the values is above that of the earlier half, nil if there are too few.
+func trend(values []int64) *int {
+	earlier := median(values[:len(values)/2])
+	if len(values) < trendAfter || earlier == 0 {
+		return nil
+	}
+	return new(int(math.Round(100 * float64(median(values[len(values)/2:])-earlier) / float64(earlier))))
+}

@@ -1,0 +1,154 @@
+package journal
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/coflux-mesh/coflux/node/internal/regex"
+	"github.com/coflux-mesh/coflux/node/text/escape"
+)
+
+// maxPattern is how many instructions the pattern of a search may have.
+const maxPattern = 1000
+
+// BadPatternError is a Grep that cannot be used.
+type BadPatternError struct{ Reason string }
+
+func (e *BadPatternError) Error() string {
+	return "the regular expression cannot be used: " + e.Reason
+}
+
+// filter is the part of a query that a single entry decides.
+type filter struct {
+	Query
+	grep *regex.Pattern // nil: all
+	part string         // what the JSON of an entry has if its template alone matches grep
+	fold bool           // part is in small letters, and the JSON may have others
+}
+
+func newFilter(q Query) (filter, error) {
+	f := filter{Query: q}
+	if q.Grep == "" {
+		return f, nil
+	}
+	grep, err := regex.Compile(q.Grep, maxPattern)
+	if err != nil {
+		return f, &BadPatternError{err.Error()}
+	}
+	f.grep = grep
+	text, fold := grep.Literal()
+	if fold {
+		text = strings.ToLower(text)
+	}
+	if part, err := json.Marshal(text); err == nil {
+		f.part, f.fold = string(part[1:len(part)-1]), fold
+	}
+	return f, nil
+}
+
+// escapeSequence is the JSON form of the character that begins color codes, which may split a word.
+const escapeSequence = `\u001b`
+
+// match decodes an entry if it matches. It may say no when over says yes.
+func (f filter) match(h head, over func() bool) (Entry, bool, error) {
+	if h.level < int64(f.Level) || h.at < f.From || f.Until > 0 && h.at >= f.Until || !f.ofSteps(h.said) ||
+		!f.hasPart(h.json) && !strings.Contains(h.json, `"values":`) && !strings.Contains(h.json, escapeSequence) {
+		return Entry{}, false, nil
+	}
+	e, err := h.entry(f.RunID)
+	return e, err == nil && f.matches(e, over), err
+}
+
+func (f filter) matches(e Entry, over func() bool) bool {
+	return (f.ExecutionID == "" || e.ExecutionID == f.ExecutionID || strings.HasPrefix(e.ExecutionID, f.ExecutionID+":")) &&
+		(len(f.Workspaces) == 0 || slices.Contains(f.Workspaces, e.WorkspaceID)) &&
+		f.matchesMetric(e.Metric) && f.matchesText(e, over)
+}
+
+// hasPart may say yes to a text without the part, never no to one that has it.
+func (f filter) hasPart(text string) bool {
+	if !f.fold {
+		return strings.Contains(text, f.part)
+	}
+	for _, c := range []byte(text) {
+		if c >= utf8.RuneSelf { // some letters have more than two forms
+			return true
+		}
+	}
+	return strings.Contains(strings.ToLower(text), f.part)
+}
+
+// matchesText looks at the words as people see them, and at the text as it was printed.
+func (f filter) matchesText(e Entry, over func() bool) bool {
+	if f.grep == nil {
+		return true
+	}
+	text := Text(e)
+	words := escape.Plain(text)
+	return f.grep.Match(words, over) || words != text && f.grep.Match(text, over)
+}
+
+// ofSteps tells whether an execution, RUN:STEP:ATTEMPT, is of one of the steps.
+func (f filter) ofSteps(execution string) bool {
+	if len(f.Steps) == 0 {
+		return true
+	}
+	_, rest, _ := strings.Cut(execution, ":")
+	step, _, _ := strings.Cut(rest, ":")
+	number, err := strconv.Atoi(step)
+	return err == nil && f.Steps.has(number)
+}
+
+func (f filter) matchesMetric(m *Metric) bool {
+	if f.Kind == "" && len(f.Keys) == 0 {
+		return true
+	}
+	return m != nil && (f.Kind == "" || (f.Kind == Definitions) == (len(m.Definition) > 0)) &&
+		(len(f.Keys) == 0 || slices.Contains(f.Keys, m.Key))
+}
+
+var placeholder = regexp.MustCompile(`\{[A-Za-z_][A-Za-z0-9_]*\}`)
+
+// Text is an entry as a line, and what Grep looks at: the template with its placeholders filled, other values behind it as key=value in the order
+// of their keys. Values are JSON, strings without quotes; those kept as blobs are not read.
+func Text(e Entry) string {
+	out := ""
+	if e.Template != nil {
+		out = *e.Template
+	}
+	used := map[string]bool{}
+	out = placeholder.ReplaceAllStringFunc(out, func(m string) string {
+		v, ok := e.Values[m[1:len(m)-1]]
+		if !ok || v.Type != "raw" {
+			return m
+		}
+		used[m[1:len(m)-1]] = true
+		return valueText(v)
+	})
+	var rest []string
+	for name, v := range e.Values {
+		if !used[name] && v.Type == "raw" {
+			rest = append(rest, fmt.Sprintf("%s=%s", name, valueText(v)))
+		}
+	}
+	slices.Sort(rest)
+	return strings.TrimSpace(out + " " + strings.Join(rest, " "))
+}
+
+func valueText(v Value) string {
+	var s string
+	if json.Unmarshal(v.Data, &s) == nil {
+		return s
+	}
+	var b bytes.Buffer
+	if json.Compact(&b, v.Data) != nil {
+		return string(v.Data)
+	}
+	return b.String()
+}

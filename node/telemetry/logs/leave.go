@@ -1,0 +1,79 @@
+package logs
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+)
+
+// identity of an entry: its copies have the same one.
+type identity struct {
+	origin string
+	seq    uint64
+}
+
+// HandOver copies the entries of this node's journal to the nodes that will hold them once this node has left. A repeat copies
+// only what is still missing.
+func (l *Journals) HandOver(ctx context.Context, leaving func(node string) bool) error {
+	runs, err := l.Journal.Runs()
+	if err != nil {
+		return err
+	}
+	for _, run := range runs {
+		nodes := slices.DeleteFunc(blob.Rank(run, l.Others()), leaving)
+		for _, node := range nodes[:min(len(nodes), copies-1)] {
+			if err := l.handRun(ctx, run, node); err != nil {
+				return fmt.Errorf("node %s: %w", node, err)
+			}
+		}
+	}
+	return nil
+}
+
+func (l *Journals) handRun(ctx context.Context, run, node string) error {
+	has := map[identity]bool{}
+	err := pages(run, func(q journal.Query) (journal.Page, error) { return l.remote(ctx, node, q) }, func(page journal.Page) error {
+		for _, e := range page.Entries {
+			has[identity{e.Origin, e.Seq}] = true
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return pages(run, func(q journal.Query) (journal.Page, error) { return l.Local(ctx, q) }, func(page journal.Page) error {
+		b := lines{id: fmt.Sprintf("left.%s.%s.%s", l.Node, run, page.Cursor)}
+		for _, e := range page.Entries {
+			if has[identity{e.Origin, e.Seq}] {
+				continue
+			}
+			e.RunID = run
+			line, err := journal.Encode(e)
+			if err != nil {
+				return err
+			}
+			b.list = append(b.list, line)
+		}
+		if len(b.list) == 0 {
+			return nil
+		}
+		return l.copyTo(ctx, node, b)
+	})
+}
+
+// pages reads all entries that a journal has of a run.
+func pages(run string, read func(journal.Query) (journal.Page, error), take func(journal.Page) error) error {
+	for q := (journal.Query{RunID: run}); ; {
+		page, err := read(q)
+		if err == nil && len(page.Entries) > 0 {
+			err = take(page)
+		}
+		if err != nil || !page.More {
+			return err
+		}
+		q.After = page.Cursor
+	}
+}

@@ -1,0 +1,232 @@
+package logs
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/telemetry/journal"
+	"github.com/hashicorp/go-hclog"
+	"github.com/oklog/ulid/v2"
+)
+
+// How long the first entry of a batch waits for others.
+const (
+	GatherLines   = 50 * time.Millisecond
+	GatherMetrics = 200 * time.Millisecond
+)
+
+// Bounds of a queue.
+const (
+	maxEntries = 500                    // of one request
+	maxBytes   = 512 << 10              // of one request, about: a node takes 1 MiB
+	maxPending = 4 << 20                // bytes that wait, in all
+	patience   = 10 * time.Second       // for which an execution is held back while no node takes entries
+	tryAgain   = 500 * time.Millisecond // between tries
+)
+
+// Queue sends the entries of executions on, in order and in batches: a node's to the journals that hold them, a worker's to its node.
+// While no node takes entries, it holds the executions back. After ten seconds it drops entries, counts them, and marks their
+// place.
+type Queue struct {
+	// send returns true when the batch was taken, or refused for good, and false if ctx ended first. The id is that of the batch.
+	send      func(ctx context.Context, id string, batch []journal.Line) bool
+	gather    time.Duration // how long the first entry of a batch waits for others
+	logger    hclog.Logger
+	numbering *journal.Numbering
+
+	mu      sync.Mutex // guards the rest
+	pending []journal.Line
+	sent    int // entries that were taken
+	dropped int // entries that were left out
+	bytes   int
+	gaps    map[string]*gap // by execution
+	more    chan struct{}   // something is pending
+	room    chan struct{}   // closed when pending has shrunk
+}
+
+// gap counts the dropped entries of an execution, and remembers their place.
+type gap struct {
+	entry journal.Entry // the first one
+	count int
+}
+
+func newQueue(gather time.Duration, send func(context.Context, string, []journal.Line) bool, logger hclog.Logger) *Queue {
+	return &Queue{gather: gather, send: send, logger: logger, numbering: journal.NewNumbering(), gaps: map[string]*gap{},
+		more: make(chan struct{}, 1), room: make(chan struct{})}
+}
+
+// Add takes an entry. It blocks while too much waits, for ten seconds at most.
+func (l *Queue) Add(entry journal.Entry) {
+	limit := time.NewTimer(patience)
+	defer limit.Stop()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for l.bytes+sizeOf(entry) > maxPending && l.bytes > 0 {
+		room := l.room
+		l.mu.Unlock()
+		late := false
+		select {
+		case <-room:
+		case <-limit.C:
+			late = true
+		}
+		l.mu.Lock()
+		if late {
+			if l.gaps[entry.ExecutionID] == nil {
+				l.gaps[entry.ExecutionID] = &gap{entry: entry}
+			}
+			l.gaps[entry.ExecutionID].count++
+			l.dropped++
+			return
+		}
+	}
+	if g := l.gaps[entry.ExecutionID]; g != nil {
+		delete(l.gaps, entry.ExecutionID)
+		l.markLocked(g)
+	}
+	l.addLocked(entry)
+}
+
+// Dropped returns how many entries were left out since the start.
+func (l *Queue) Dropped() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.dropped
+}
+
+// sizeOf is about how many bytes an entry takes.
+func sizeOf(e journal.Entry) int {
+	size := 200
+	if e.Template != nil {
+		size += len(*e.Template)
+	}
+	for name, v := range e.Values {
+		size += len(name) + len(v.Data) + len(v.References) + 150
+	}
+	return size
+}
+
+func (l *Queue) addLocked(e journal.Entry) {
+	l.numbering.Stamp(&e)
+	line, err := journal.Encode(e)
+	if err != nil {
+		l.logger.Warn("log line lost", "execution", e.ExecutionID, "error", err)
+		return
+	}
+	l.pending = append(l.pending, line)
+	l.bytes += len(line.JSON)
+	select {
+	case l.more <- struct{}{}:
+	default:
+	}
+}
+
+// markLocked adds a line that says how many are missing. Dropped points of metrics are only logged: a series has no place for such a line.
+func (l *Queue) markLocked(g *gap) {
+	if g.entry.Metric != nil {
+		l.logger.Warn("points of metrics were dropped: no node took them for too long", "execution", g.entry.ExecutionID, "count", g.count)
+		return
+	}
+	l.addLocked(g.mark())
+}
+
+// mark is the line that stands where others are missing.
+func (g *gap) mark() journal.Entry {
+	e := g.entry
+	text := "{count} log lines were dropped here: no node took them for too long"
+	e.Level, e.Template = 4, &text
+	e.Values = map[string]journal.Value{"count": {Type: "raw", Data: json.RawMessage(fmt.Sprint(g.count)), References: json.RawMessage("[]")}}
+	return e
+}
+
+// Run sends entries on until ctx ends.
+func (l *Queue) Run(ctx context.Context) {
+	for {
+		select {
+		case <-l.more:
+		case <-ctx.Done():
+			return
+		}
+		if !clock.Pause(ctx, l.gather) {
+			return
+		}
+		l.deliver(ctx)
+	}
+}
+
+// Flush waits until all entries are taken, or ctx ends.
+func (l *Queue) Flush(ctx context.Context) {
+	l.mu.Lock()
+	l.markGapsLocked()
+	l.mu.Unlock()
+	if !l.drain(ctx) {
+		l.logger.Warn("log lines were lost: no node took them before the end")
+	}
+}
+
+// drain waits until the entries that are in the queue now are taken. It returns false if ctx ended first.
+func (l *Queue) drain(ctx context.Context) bool {
+	l.mu.Lock()
+	last := l.sent + len(l.pending)
+	for l.sent < last {
+		room := l.room
+		l.mu.Unlock()
+		select {
+		case <-room:
+		case <-ctx.Done():
+			return false
+		}
+		l.mu.Lock()
+	}
+	l.mu.Unlock()
+	return true
+}
+
+func (l *Queue) markGapsLocked() {
+	for id, g := range l.gaps {
+		delete(l.gaps, id)
+		l.markLocked(g)
+	}
+}
+
+// deliver sends the pending entries.
+func (l *Queue) deliver(ctx context.Context) {
+	for batch := l.batch(); len(batch) > 0; batch = l.batch() {
+		if !l.send(ctx, ulid.Make().String(), batch) {
+			return
+		}
+		l.taken(len(batch))
+	}
+}
+
+// batch returns as many entries as fit into one request.
+func (l *Queue) batch() []journal.Line {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	n, bytes := 0, 0
+	for n < len(l.pending) && n < maxEntries {
+		size := len(l.pending[n].JSON)
+		if n > 0 && bytes+size > maxBytes {
+			break
+		}
+		n, bytes = n+1, bytes+size
+	}
+	return l.pending[:n:n]
+}
+
+func (l *Queue) taken(n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, line := range l.pending[:n] {
+		l.bytes -= len(line.JSON)
+	}
+	clear(l.pending[:n]) // so that their memory can be freed
+	l.pending, l.sent = l.pending[n:], l.sent+n
+	l.markGapsLocked()
+	close(l.room)
+	l.room = make(chan struct{})
+}

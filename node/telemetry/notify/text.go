@@ -1,0 +1,93 @@
+package notify
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/text/escape"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// sentences describe each kind of event, for one subject and for several.
+var sentences = map[string][2]string{
+	scheduler.AlertFailed:      {"a run of %s failed", "%d runs failed"},
+	scheduler.AlertRecovered:   {"%s succeeded again", "%d jobs succeeded again"},
+	scheduler.AlertMissed:      {"a run of %s was missed", "%d runs were missed"},
+	scheduler.AlertTrigger:     {"the trigger of %s starts nothing", "%d triggers start nothing"},
+	scheduler.AlertNotStarted:  {"a run of %s has not started", "%d runs have not started"},
+	scheduler.AlertNotFinished: {"a run of %s has not finished", "%d runs have not finished"},
+	scheduler.AlertQuestion:    {"%s waits for an answer", "%d questions wait for an answer"},
+	scheduler.AlertNode:        {"node %s is silent", "%d nodes are silent"},
+	scheduler.AlertBack:        {"node %s is back", "%d nodes are back"},
+	scheduler.AlertFault:       {"something is wrong with node %s", "something is wrong with %d nodes"},
+	scheduler.AlertDisk:        {"the disk of node %s is full", "the disks of %d nodes are full"},
+	scheduler.AlertAlive:       {"the mesh works%s", "%d signs of life"},
+	scheduler.AlertTest:        {"a test%s", "%d tests"},
+}
+
+// Title summarises a notice in a line.
+func Title(n scheduler.NoticeContent) string {
+	var kinds []string
+	of := map[string][]scheduler.AlertEvent{}
+	for _, e := range n.Events {
+		if of[e.Kind] == nil {
+			kinds = append(kinds, e.Kind)
+		}
+		of[e.Kind] = append(of[e.Kind], e)
+	}
+	var parts []string
+	for _, kind := range kinds {
+		events, said := of[kind], sentences[kind]
+		count := len(events)
+		if len(kinds) == 1 {
+			count = n.Count // not all are listed
+		}
+		if count == 1 {
+			parts = append(parts, fmt.Sprintf(said[0], subject(events[0])))
+		} else {
+			parts = append(parts, fmt.Sprintf(said[1], count))
+		}
+	}
+	if more := n.Count - len(n.Events); more > 0 && len(kinds) > 1 {
+		parts = append(parts, fmt.Sprintf("and %d more", more))
+	}
+	return escape.Text(strings.Join(parts, ", "))
+}
+
+// subject names the subject of an event. Many schedules may run the same workflow, so for them, the name of the workflow is not enough.
+func subject(e scheduler.AlertEvent) string {
+	if named(e) {
+		return "schedule " + e.Schedule
+	}
+	return e.Workflow + e.Node
+}
+
+// named tells whether the schedule of an event has a name of its own. One in the code has that of its workflow.
+func named(e scheduler.AlertEvent) bool { return e.Schedule != "" && e.Schedule != e.Workflow }
+
+// lines lists the events, one in a line.
+func lines(n scheduler.NoticeContent) (lines []string) {
+	for _, e := range n.Events {
+		schedule := ""
+		if named(e) && e.Kind != scheduler.AlertMissed { // the text of that one names it
+			schedule = "schedule " + e.Schedule
+		}
+		call := ""
+		if e.Call != "" {
+			call = "in " + e.Call
+		}
+		parts := []string{time.UnixMilli(e.At).UTC().Format("2006-01-02 15:04:05 UTC"), e.Kind, e.Workspace, e.Workflow, schedule, e.Node, e.Run, e.Text, call, e.Link}
+		lines = append(lines, escape.Text(strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), "  ")))
+		if e.Output != "" {
+			for printed := range strings.SplitSeq(e.Output, "\n") {
+				lines = append(lines, "    "+escape.Text(printed))
+			}
+		}
+	}
+	if more := n.Count - len(n.Events); more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more", more))
+	}
+	return lines
+}

@@ -1,0 +1,255 @@
+package prom
+
+import (
+	"sync"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// stage is the stage of an execution without a result.
+type stage int
+
+const (
+	stageScheduled stage = iota
+	stageWaiting
+	stageQueued
+	stageRunning
+	stages // how many there are
+)
+
+func (s stage) String() string {
+	return [...]string{"scheduled", "waiting", "queued", "running"}[s]
+}
+
+// stageOf gives an execution's stage; false for one that has ended, and for nil.
+func stageOf(e *state.Execution) (stage, bool) {
+	switch {
+	case e == nil || e.Result != nil:
+		return 0, false
+	case e.Session != "":
+		return stageRunning, true
+	case !e.Due:
+		return stageScheduled, true
+	case e.Wait != state.WaitNone:
+		return stageWaiting, true
+	}
+	return stageQueued, true
+}
+
+var (
+	runsDesc = prometheus.NewDesc("coflux_runs", "Runs of the whole mesh that have not ended, by state: scheduled for later, waiting for something else, queued for a free slot, running.",
+		[]string{"state"}, nil)
+	executionsDesc = prometheus.NewDesc("coflux_executions", "Executions of the whole mesh that have not ended, by state as for coflux_runs.", []string{"state"}, nil)
+	queueAgeDesc   = prometheus.NewDesc("coflux_queue_oldest_seconds", "For how long the oldest queued execution of the whole mesh has been ready to run. Paused workspaces are left out.", nil, nil)
+	slotsDesc      = prometheus.NewDesc("coflux_slots", "Slots of all connected nodes and workers of the whole mesh.", nil, nil)
+	sessionsDesc   = prometheus.NewDesc("coflux_sessions", "Agents of the whole mesh that run tasks, by state: connected, silent (out of contact), draining.", []string{"state"}, nil)
+)
+
+// Executions counts the executions of the whole mesh in the replicated state of one node. It goes along with each entry that is
+// applied, so that reading the figures does not depend on how many executions there are.
+type Executions struct {
+	store *state.Store
+	// since is when this node began to count. What it replays of an older log was counted before.
+	since int64
+
+	mu sync.Mutex // guards the next three
+	// runs counts root executions, of which a run has one that is open at most.
+	runs, all [stages]int
+	// ready says since when executions are queued that waited for something else; of others their rows tell.
+	ready map[state.ExecutionID]int64
+
+	created   prometheus.Counter
+	runsEnded *prometheus.CounterVec
+	ended     *prometheus.CounterVec
+	waited    prometheus.Histogram
+	took      *prometheus.HistogramVec
+	used      usage
+}
+
+// NewExecutions follows a store to which nothing has been applied yet.
+func NewExecutions(store *state.Store) *Executions {
+	x := &Executions{
+		store: store, since: time.Now().UnixMilli(), ready: map[state.ExecutionID]int64{}, used: newUsage(),
+		created: prometheus.NewCounter(prometheus.CounterOpts{Name: "coflux_runs_created_total", Help: "Runs of the whole mesh that were created since this node started."}),
+		runsEnded: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "coflux_runs_ended_total",
+			Help: "Runs of the whole mesh that ended since this node started, by outcome."}, []string{"outcome"}),
+		ended: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "coflux_executions_ended_total",
+			Help: "Executions of the whole mesh that ended since this node started, by outcome. A retried step has several."}, []string{"outcome"}),
+		waited: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "coflux_queue_seconds",
+			Help: "Time that executions of the whole mesh were ready to run until they were given to a node.", Buckets: Durations}),
+		took: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "coflux_execution_seconds",
+			Help: "Time from giving an execution of the whole mesh to a node until its result was committed, by type.", Buckets: Durations}, []string{"type"}),
+	}
+	for _, outcome := range []string{"completed", "failed", "cancelled", "abandoned"} { // an alert needs them before the first
+		x.runsEnded.WithLabelValues(outcome)
+		x.ended.WithLabelValues(outcome)
+	}
+	x.took.WithLabelValues(string(state.TypeTask))
+	x.took.WithLabelValues(string(state.TypeWorkflow))
+	store.Observe(x)
+	return x
+}
+
+// Applied is called by the store.
+func (x *Executions) Applied(v *state.View, changed []state.ExecutionChange) {
+	now := v.Time()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, c := range changed {
+		if now >= x.since {
+			x.observe(v, c)
+		}
+		x.count(c.Before, -1)
+		x.count(c.After, 1)
+		if c.Before != nil && c.Before.Wait != state.WaitNone && c.After != nil && c.After.Queued() {
+			x.ready[c.After.ID()] = now
+		} else if c.Before != nil && c.Before.Queued() && (c.After == nil || !c.After.Queued()) {
+			delete(x.ready, c.Before.ID())
+		}
+	}
+}
+
+// Restored is called by the store.
+func (x *Executions) Restored(v *state.View) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.runs, x.all = [stages]int{}, [stages]int{}
+	clear(x.ready)
+	for e := range v.Open() {
+		x.count(e, 1)
+	}
+}
+
+// count adds an execution to those of its stage, or takes it away. mu is held.
+func (x *Executions) count(e *state.Execution, n int) {
+	at, open := stageOf(e)
+	if !open {
+		return
+	}
+	x.all[at] += n
+	if e.Step == 1 {
+		x.runs[at] += n
+	}
+}
+
+// observe counts what has happened to an execution in the entry that was just applied. Rows that only came back from the archive have
+// older times. mu is held.
+func (x *Executions) observe(v *state.View, c state.ExecutionChange) {
+	e, now := c.After, v.Time()
+	if e == nil {
+		return
+	}
+	x.used.observe(c)
+	if c.Before == nil && e.Step == 1 && e.Attempt == 1 && e.CreatedAt == now {
+		x.created.Inc()
+	}
+	if e.Session != "" && e.AssignedAt == now && (c.Before == nil || c.Before.Session == "") {
+		since := x.readySince(e)
+		if c.Before != nil && c.Before.Wait != state.WaitNone {
+			since = now // it was given away by the same entry that ended its wait
+		}
+		x.waited.Observe(seconds(now - since))
+	}
+	if e.Result == nil || e.CompletedAt != now || c.Before != nil && c.Before.Result != nil {
+		return
+	}
+	outcome := outcomeOf(e.Result.Type)
+	x.ended.WithLabelValues(outcome).Inc()
+	if e.AssignedAt > 0 {
+		x.took.WithLabelValues(string(e.Type)).Observe(seconds(now - e.AssignedAt))
+	}
+	if e.Step == 1 && v.LatestAttempt(e.ID().StepID()).Result != nil { // no other attempt follows
+		x.runsEnded.WithLabelValues(outcome).Inc()
+	}
+}
+
+// readySince is the log time from which on an execution could run. mu is held.
+func (x *Executions) readySince(e *state.Execution) int64 {
+	if at, waited := x.ready[e.ID()]; waited {
+		return at
+	}
+	return max(e.CreatedAt, e.ExecuteAfter)
+}
+
+// outcomeOf names a result as lists of runs do.
+func outcomeOf(t state.ResultType) string {
+	switch t {
+	case state.ResultValue:
+		return "completed"
+	case state.ResultError, state.ResultTimeout:
+		return "failed"
+	default:
+		return t.String()
+	}
+}
+
+func seconds(ms int64) float64 { return float64(max(ms, 0)) / 1000 }
+
+// oldest is the log time since which the oldest queued execution is ready to run; 0 when none is queued. Each queue is ordered by
+// when its executions were made or due, so that only its beginning is read.
+func (x *Executions) oldest(v *state.View) (at int64) {
+	for class := range v.Classes() {
+		if w := v.Workspace(class.Workspace); w == nil || w.State != state.WorkspaceActive {
+			continue
+		}
+		for _, tier := range []state.Tier{state.TierChild, state.TierRoot} {
+			for e := range v.QueueFrom(class, tier) {
+				x.mu.Lock()
+				since := x.readySince(e)
+				_, waited := x.ready[e.ID()]
+				x.mu.Unlock()
+				if at == 0 || since < at {
+					at = since
+				}
+				if !waited {
+					break
+				}
+			}
+		}
+	}
+	return at
+}
+
+// Describe and Collect make a collector of it.
+func (x *Executions) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(x, ch) }
+
+func (x *Executions) Collect(ch chan<- prometheus.Metric) {
+	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
+	}
+	x.mu.Lock()
+	runs, all := x.runs, x.all
+	x.mu.Unlock()
+	for s := range stages {
+		gauge(runsDesc, float64(runs[s]), s.String())
+		gauge(executionsDesc, float64(all[s]), s.String())
+	}
+	v := x.store.View()
+	age := 0.0
+	if at := x.oldest(v); at > 0 {
+		age = seconds(time.Now().UnixMilli() - at)
+	}
+	gauge(queueAgeDesc, age)
+	slots, sessions := 0, map[string]int{"connected": 0, "silent": 0, "draining": 0}
+	for s := range v.Sessions() {
+		switch {
+		case s.State == state.SessionLost:
+		case s.SilentSince > 0:
+			sessions["silent"]++
+		case s.State == state.SessionDraining:
+			sessions["draining"]++
+		default:
+			sessions["connected"]++
+			slots += s.Slots
+		}
+	}
+	gauge(slotsDesc, float64(slots))
+	for at, n := range sessions {
+		gauge(sessionsDesc, float64(n), at)
+	}
+	for _, c := range []prometheus.Collector{x.created, x.runsEnded, x.ended, x.waited, x.took, x.used.cpu, x.used.read, x.used.written, x.used.starved, x.used.memory} {
+		c.Collect(ch)
+	}
+}

@@ -1,0 +1,163 @@
+package prom
+
+import (
+	"bytes"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+)
+
+// mesh is a store with one workspace whose executions a test puts directly.
+type mesh struct {
+	*testing.T
+	store *state.Store
+	seen  *Executions
+	now   int64
+}
+
+func newMesh(t *testing.T) *mesh {
+	store := state.New()
+	m := &mesh{t, store, NewExecutions(store), time.Now().UnixMilli()}
+	m.put(&state.Workspace{ID: "W1", State: state.WorkspaceActive})
+	return m
+}
+
+// put commits rows in one entry, a second after the last one.
+func (m *mesh) put(rows ...state.Row) {
+	m.Helper()
+	m.now += 1000
+	scratch := m.store.Scratch()
+	err := scratch.Try(func(tx *state.Tx) error {
+		for _, r := range rows {
+			tx.Put(r)
+		}
+		return nil
+	})
+	if err != nil {
+		m.Fatal(err)
+	}
+	entry, err := scratch.Entry(m.now).Encode()
+	if err == nil {
+		err = m.store.Apply(entry)
+	}
+	if err != nil {
+		m.Fatal(err)
+	}
+}
+
+// root is the root of a run, created in the next entry.
+func (m *mesh) root(run string) state.Execution {
+	return state.Execution{Run: run, Step: 1, Attempt: 1, Workspace: "W1", Module: "m", Target: "t", Type: state.TypeWorkflow, Tier: state.TierRoot,
+		CreatedAt: m.now + 1000, Due: true}
+}
+
+// check compares the named figures, as Prometheus reads them, without those that are 0. Of a histogram it looks at the sum.
+func (m *mesh) check(want map[string]float64, names ...string) {
+	m.Helper()
+	reply := httptest.NewRecorder()
+	Handler(hclog.NewNullLogger(), m.seen).ServeHTTP(reply, httptest.NewRequest("GET", "/metrics", nil))
+	parser := expfmt.NewTextParser(model.LegacyValidation)
+	families, err := parser.TextToMetricFamilies(reply.Body)
+	if err != nil {
+		m.Fatal(err)
+	}
+	got := map[string]float64{}
+	for _, name := range names {
+		for _, one := range families[name].GetMetric() {
+			key := name
+			for _, label := range one.GetLabel() {
+				key += " " + label.GetValue()
+			}
+			if value := one.GetGauge().GetValue() + one.GetCounter().GetValue() + one.GetHistogram().GetSampleSum(); value != 0 {
+				got[key] = value
+			}
+		}
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		m.Errorf("-want +got:\n%s", diff)
+	}
+}
+
+func TestFiguresFollowARun(t *testing.T) {
+	t.Parallel()
+	m := newMesh(t)
+	e := m.root("R1")
+	e.Wait = state.WaitAll
+	m.put(&e)
+	m.check(map[string]float64{"coflux_runs waiting": 1, "coflux_runs_created_total": 1}, "coflux_runs", "coflux_runs_created_total")
+
+	queued := e
+	queued.Wait = state.WaitNone
+	m.put(&queued)
+	m.check(map[string]float64{"coflux_runs queued": 1}, "coflux_runs")
+
+	running := queued
+	running.Session, running.AssignedAt = "S1", m.now+1000
+	m.put(&running)
+	m.check(map[string]float64{"coflux_runs running": 1, "coflux_queue_seconds": 1}, "coflux_runs", "coflux_queue_seconds")
+
+	// The attempt fails and another one follows: the run has not ended.
+	failed, again := running, m.root("R1")
+	failed.Result, failed.CompletedAt, again.Attempt = &state.Result{Type: state.ResultError}, m.now+1000, 2
+	m.put(&failed, &again)
+	m.check(map[string]float64{"coflux_runs queued": 1, "coflux_executions_ended_total failed": 1, "coflux_execution_seconds workflow": 1},
+		"coflux_runs", "coflux_runs_ended_total", "coflux_executions_ended_total", "coflux_execution_seconds")
+
+	done := again
+	done.Result, done.CompletedAt = &state.Result{Type: state.ResultValue}, m.now+1000
+	m.put(&done)
+	m.check(map[string]float64{"coflux_runs_ended_total completed": 1}, "coflux_runs", "coflux_runs_ended_total")
+
+	// A row that only comes back from the archive is neither new nor has it ended again.
+	old := done
+	old.Run = "R2"
+	m.put(&old)
+	m.check(map[string]float64{"coflux_runs_ended_total completed": 1, "coflux_runs_created_total": 1}, "coflux_runs", "coflux_runs_ended_total", "coflux_runs_created_total")
+}
+
+// TestQueueAge: an execution that waited for something else is ready only since then, and a paused workspace is no problem.
+func TestQueueAge(t *testing.T) {
+	t.Parallel()
+	m := newMesh(t)
+	m.now -= 100_000
+	early := m.root("R1")
+	early.Wait = state.WaitAll
+	m.put(&early)
+	m.now += 50_000
+	ready, late := early, m.root("R2")
+	ready.Wait = state.WaitNone
+	m.put(&ready)
+	since := m.now
+	m.put(&late)
+	if got := m.seen.oldest(m.store.View()); got != since {
+		t.Errorf("the oldest is ready since %d, want %d", got, since)
+	}
+	m.put(&state.Workspace{ID: "W1", State: state.WorkspacePaused})
+	if got := m.seen.oldest(m.store.View()); got != 0 {
+		t.Errorf("the oldest of a paused workspace is ready since %d", got)
+	}
+}
+
+// TestRestoredStateIsCounted: a snapshot takes the place of all entries before it.
+func TestRestoredStateIsCounted(t *testing.T) {
+	t.Parallel()
+	from, to := newMesh(t), newMesh(t)
+	a, b := from.root("R1"), from.root("R2")
+	from.put(&a, &b)
+	gone := to.root("R3")
+	to.put(&gone)
+	var snapshot bytes.Buffer
+	if _, err := from.store.Freeze().WriteTo(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	if err := to.store.Restore(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	to.check(map[string]float64{"coflux_runs queued": 2, "coflux_executions queued": 2}, "coflux_runs", "coflux_executions")
+}

@@ -1,0 +1,117 @@
+// Package mutation plants bugs into the code one by one and expects the tests to notice each. It shows that a simulator can fail.
+package mutation
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Bug replaces a text that occurs once in a file. It has five parts: a name; the tests that have to notice it, as a pattern for their names without
+// "Test", or "" for those of the suite; the file, from the top of the repository; the text; and what stands there instead.
+type Bug [5]string
+
+// apply returns the content of the bug's file without and with the bug.
+func (b Bug) apply(root string) (original, mutated string, err error) {
+	path, text, replacement := b[2], b[3], b[4]
+	data, err := os.ReadFile(filepath.Join(root, path))
+	if err != nil {
+		return "", "", err
+	}
+	original = string(data)
+	if n := strings.Count(original, text); n != 1 {
+		return "", "", fmt.Errorf("%q occurs %d times in %s, want once", text, n, path)
+	}
+	return original, strings.Replace(original, text, replacement, 1), nil
+}
+
+// Suite is a table of bugs for the tests of some packages.
+type Suite struct {
+	Packages []string // such as "./scheduler"
+	By       string
+	Env      []string // for the tests
+	Bugs     []Bug
+}
+
+// Noticed runs the tests once as they are, and once for each bug. It takes many minutes, so it
+// needs COFLUX_SLOW=1.
+func (s Suite) Noticed(t *testing.T) {
+	if os.Getenv("COFLUX_SLOW") == "" {
+		t.Skip("takes many minutes: set COFLUX_SLOW=1")
+	}
+	root := top(t)
+	sound := map[string]bool{}
+	for _, b := range s.Bugs {
+		name, by, file := b[0], cmp.Or(b[1], s.By), filepath.Join(root, b[2])
+		t.Run(name, func(t *testing.T) {
+			original, mutated, err := b.apply(root)
+			if err != nil {
+				t.Fatal(stale(b, err))
+			}
+			if !sound[by] {
+				if out, err := s.run(t, root, by, file, original); err != nil {
+					t.Fatalf("the tests fail without the bug: %v\n%s", err, out)
+				}
+				sound[by] = true
+			}
+			out, err := s.run(t, root, by, file, mutated)
+			switch {
+			case err == nil:
+				t.Fatal("no test noticed the bug")
+			case !strings.Contains(out, "--- FAIL: Test") && !strings.Contains(out, "panic: "):
+				t.Fatalf("the tests failed for another reason: %s", out)
+			}
+			for line := range strings.Lines(out) {
+				if strings.Contains(line, "--- FAIL: Test") || strings.Contains(line, "replay: ") { // the simulators say how to repeat a seed
+					t.Log(strings.TrimSpace(line))
+				}
+			}
+		})
+	}
+}
+
+// run runs tests with another text in the place of one file, which itself stays as it is.
+func (s Suite) run(t *testing.T, root, by, file, text string) (string, error) {
+	t.Helper()
+	dir := t.TempDir()
+	other, list := filepath.Join(dir, filepath.Base(file)), filepath.Join(dir, "overlay.json")
+	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{file: other}})
+	if err == nil {
+		err = os.WriteFile(other, []byte(text), 0o600)
+	}
+	if err == nil {
+		err = os.WriteFile(list, overlay, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The tests of the tables are skipped: their failure would not show that the bug was noticed.
+	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-vet=off", "-count=1", "-failfast", "-timeout", "5m",
+		"-run", "^Test(" + by + ")", "-skip", "NoticesMutations|^TestMutations"}, s.Packages...)...)
+	// In GOFLAGS, the overlay also applies to the programs that the tests build.
+	flags := "GOFLAGS=" + os.Getenv("GOFLAGS") + " -overlay=" + list
+	cmd.Dir, cmd.Env = root, append(os.Environ(), append([]string{"COFLUX_SLOW=", flags}, s.Env...)...)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// top is the directory of the repository.
+func top(t testing.TB) string {
+	t.Helper()
+	dir, err := os.Getwd()
+	for ; err == nil; dir = filepath.Dir(dir) {
+		if _, missing := os.Stat(filepath.Join(dir, "go.mod")); missing == nil {
+			return dir
+		}
+		if dir == filepath.Dir(dir) {
+			break
+		}
+	}
+	t.Fatal("no go.mod above the test")
+	return ""
+}

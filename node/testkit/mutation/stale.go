@@ -1,0 +1,166 @@
+package mutation
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"go/ast"
+	"go/importer"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// stale returns the failure message for a row that no longer fits the code.
+func stale(b Bug, reason error) string {
+	dir, _ := os.Getwd()
+	subtest := regexp.QuoteMeta(strings.ReplaceAll(b[0], " ", "_"))
+	return fmt.Sprintf(`mutation %q is stale: %v
+Update its row in mutation_test.go so that it plants the same bug in the current code. Then verify
+that a test still catches it:
+	COFLUX_SLOW=1 go test -C %s -run "NoticesMutations/^%s$"`, b[0], reason, dir, subtest)
+}
+
+// CheckSource fails for each bug whose text does not occur exactly once in its file, or that names
+// a test that does not exist. It only reads files, so it is fast enough for every test run.
+func (s Suite) CheckSource(t testing.TB) {
+	root := top(t)
+	tests := s.testNames(t, root)
+	checkTests := func(pattern string) error {
+		for _, prefix := range identifier.FindAllString(pattern, -1) {
+			if !strings.Contains(tests, "\nfunc Test"+prefix) {
+				return fmt.Errorf("no test in %v has a name that starts with Test%s", s.Packages, prefix)
+			}
+		}
+		return nil
+	}
+	if err := checkTests(s.By); err != nil {
+		t.Errorf("%v: update the default tests of the suite in mutation_test.go", err)
+	}
+	for _, b := range s.Bugs {
+		_, _, err := b.apply(root)
+		if err = cmp.Or(err, checkTests(b[1])); err != nil {
+			t.Error(stale(b, err))
+		}
+	}
+}
+
+var (
+	identifier = regexp.MustCompile(`\w+`)
+	testFunc   = regexp.MustCompile(`\nfunc Test\w+`)
+)
+
+// testNames returns a line "func TestName" for each test in the suite's packages.
+func (s Suite) testNames(t testing.TB, root string) string {
+	var names []byte
+	for _, pkg := range s.Packages {
+		files, _ := filepath.Glob(filepath.Join(root, pkg, "*_test.go"))
+		for _, file := range files {
+			data, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			names = append(names, bytes.Join(testFunc.FindAll(data, -1), nil)...)
+		}
+	}
+	return string(names)
+}
+
+// CheckTypes fails for each bug that makes its Go package fail to compile. It type-checks in
+// process against the export data of the dependencies, which is much faster than a build per bug.
+func (s Suite) CheckTypes(t testing.TB) {
+	root := top(t)
+	c := newTypeChecker(t, root, s.Bugs)
+	for _, b := range s.Bugs {
+		_, mutated, err := b.apply(root)
+		if err == nil && path.Ext(b[2]) == ".go" {
+			err = c.check(filepath.Join(root, b[2]), mutated)
+		}
+		if err != nil {
+			t.Error(stale(b, err))
+		}
+	}
+}
+
+type typeChecker struct {
+	fset     *token.FileSet
+	importer types.Importer
+	sources  map[string][]string  // the Go files of a package, by directory
+	parsed   map[string]*ast.File // by path
+}
+
+func newTypeChecker(t testing.TB, root string, bugs []Bug) *typeChecker {
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-export", "-deps", "-json=ImportPath,Dir,GoFiles,Export")
+	for _, b := range bugs {
+		if path.Ext(b[2]) == ".go" {
+			cmd.Args = append(cmd.Args, "./"+path.Dir(b[2]))
+		}
+	}
+	cmd.Dir, cmd.Stderr = root, os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+	c := &typeChecker{fset: token.NewFileSet(), sources: map[string][]string{}, parsed: map[string]*ast.File{}}
+	exports := map[string]string{}
+	for dec := json.NewDecoder(bytes.NewReader(out)); dec.More(); {
+		var pkg struct {
+			ImportPath, Dir, Export string
+			GoFiles                 []string
+		}
+		if err := dec.Decode(&pkg); err != nil {
+			t.Fatalf("go list: %v", err)
+		}
+		exports[pkg.ImportPath], c.sources[pkg.Dir] = pkg.Export, pkg.GoFiles
+	}
+	c.importer = importer.ForCompiler(c.fset, "gc", func(importPath string) (io.ReadCloser, error) {
+		return os.Open(exports[importPath])
+	})
+	return c
+}
+
+// check type-checks a file with the given content. For speed, the other files of its package
+// contribute only their declarations.
+func (c *typeChecker) check(file, content string) error {
+	mutated, err := parser.ParseFile(c.fset, file, content, parser.SkipObjectResolution)
+	if err != nil {
+		return err
+	}
+	dir, files := filepath.Dir(file), []*ast.File{mutated}
+	for _, name := range c.sources[dir] {
+		other := filepath.Join(dir, name)
+		if other == file {
+			continue
+		}
+		if c.parsed[other] == nil {
+			if c.parsed[other], err = parser.ParseFile(c.fset, other, nil, parser.SkipObjectResolution); err != nil {
+				return err
+			}
+			for _, decl := range c.parsed[other].Decls {
+				if fn, ok := decl.(*ast.FuncDecl); ok {
+					fn.Body = nil
+				}
+			}
+		}
+		files = append(files, c.parsed[other])
+	}
+	var errs []error
+	config := types.Config{Importer: c.importer, Error: func(err error) {
+		// Missing bodies, and the imports that only they use, are soft errors.
+		if e := err.(types.Error); !e.Soft || c.fset.File(e.Pos).Name() == file {
+			errs = append(errs, err)
+		}
+	}}
+	_, _ = config.Check(dir, c.fset, files, nil)
+	return errors.Join(errs...)
+}

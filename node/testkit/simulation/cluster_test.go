@@ -1,0 +1,382 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus"
+	"github.com/coflux-mesh/coflux/consensus/memnet"
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/consensus/transport"
+	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/node/leader"
+	"github.com/coflux-mesh/coflux/node/storage/streams"
+	"github.com/coflux-mesh/coflux/node/testkit"
+	"github.com/coflux-mesh/coflux/node/wire"
+	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+)
+
+// program is what a target does.
+type program func(b *simBody, arg string) (string, error)
+
+// simCluster is a mesh in virtual time: real Raft over a net in memory, real leaders and agents, bodies as Go functions.
+// There is no gossip, HTTP or Python. It lives in a synctest bubble.
+type simCluster struct {
+	t        testing.TB
+	began    time.Time
+	raftNet  *memnet.Net
+	simNet   *simNet
+	effects  *effects
+	answers  chan string // what bodies were told, for a test that asks
+	programs map[string]program
+	sources  map[string]*state.Source // of the triggers, by program
+	slots    int
+	size     int   // nodes
+	short    int64 // the short lease in milliseconds, 0 = the default
+	slept    atomic.Int64
+	loyal    atomic.Bool // agents leave no leader because another one is known
+	encoded  bool        // streams go through the encoding of frames
+	wg       sync.WaitGroup
+
+	mu    sync.Mutex // guards the rest
+	nodes []*simNode // the latest process of each node
+	pipes map[*simPipe]bool
+	boots int
+	heard sync.Map // answers to inputs, by execution and input
+}
+
+// simDisk is what of a node outlives its process.
+type simDisk struct {
+	name  string
+	id    string
+	dir   *consensus.Dir
+	log   *raft.InmemStore
+	snaps raft.SnapshotStore
+	skew  atomic.Int64 // nanoseconds by which the wall clock is ahead
+}
+
+// simNode is one process of a node.
+type simNode struct {
+	*simDisk
+	c      *simCluster
+	addr   string
+	mux    *transport.Mux
+	host   *consensus.Host
+	sim    *simHost
+	store  *state.Store
+	coord  *leader.Coordinator
+	agent  *agent.Agent
+	runner *simRunner
+	gone   chan struct{} // closed when the process has ended
+	up     bool          // guarded by c.mu
+}
+
+func newSimCluster(t testing.TB, slots int) *simCluster {
+	return &simCluster{t: t, began: time.Now(), raftNet: memnet.New(), simNet: newSimNet(), effects: &effects{},
+		programs: map[string]program{}, slots: slots, pipes: map[*simPipe]bool{}}
+}
+
+// clock is time since boot. Clocks that stand still while a machine sleeps leave out the time that it slept.
+func (c *simCluster) clock() time.Duration {
+	return time.Since(c.began) + time.Duration(c.slept.Load())
+}
+
+// grow makes a mesh of n voters named n0, n1, ...; all of them execute.
+func (c *simCluster) grow(n int) {
+	c.t.Helper()
+	c.add(n)
+	if err := c.nodes[0].host.Bootstrap(); err != nil {
+		c.t.Fatal(err)
+	}
+	c.complete()
+}
+
+// all are the latest processes of all nodes.
+func (c *simCluster) all() []*simNode {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.nodes)
+}
+
+// live are the nodes that run.
+func (c *simCluster) live() (out []*simNode) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, n := range c.nodes {
+		if n != nil && n.up {
+			out = append(out, n)
+		}
+	}
+	return out
+}
+
+func (c *simCluster) lookup(id string) (string, bool) {
+	for _, n := range c.live() {
+		if n.id == id {
+			return n.addr, true
+		}
+	}
+	return "", false
+}
+
+func (c *simCluster) members() (out []consensus.MemberInfo) {
+	for _, n := range c.live() {
+		out = append(out, consensus.MemberInfo{ID: n.id, ClusterID: n.host.ClusterID(), HasState: n.host.HasState()})
+	}
+	return out
+}
+
+// restart begins the next process of a node that was killed.
+func (c *simCluster) restart(n *simNode) *simNode {
+	for i, o := range c.all() {
+		if o.simDisk == n.simDisk {
+			return c.start(n.simDisk, i)
+		}
+	}
+	return nil
+}
+
+// start begins a process on a disk, as the i-th node.
+func (c *simCluster) start(disk *simDisk, i int) *simNode {
+	c.t.Helper()
+	n := &simNode{simDisk: disk, c: c}
+	network := c.raftNet.Host(n.name)
+	ln, err := network.Listen("")
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	log := simLogger(n.name)
+	n.gone, n.store, n.mux = make(chan struct{}), state.New(), transport.NewMux(ln, testkit.Credentials(c.t, n.id), log)
+	n.host, err = consensus.Open(consensus.Config{
+		Dir: n.dir, Machine: consensus.StoreMachine(n.store), Mux: n.mux, Network: network, Logger: hclog.NewNullLogger(),
+		Lookup: c.lookup, Members: c.members, Removed: func(string) bool { return false },
+		Leaving: func(string) bool { return false }, SameNode: func(string, string) bool { return true }, ReplaceID: func(string, string) {}, Voters: func() int { return c.size }, Joined: func() { n.coord.Joined() },
+		Fatal: func(err error) { panic(err) }, StableFor: 10 * time.Millisecond, Store: n.log, Snapshots: n.snaps,
+		Clock: func() time.Time { return time.Now().Add(time.Duration(n.skew.Load())) },
+	})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	if err := n.host.Start(); err != nil {
+		c.t.Fatal(err)
+	}
+	n.mux.Start()
+	n.sim = newSimHost(n)
+	n.coord = leader.New(leader.Config{Host: n.sim, Store: n.store, Log: log.Named("leader"), Clock: c.clock, Awake: func() time.Duration { return time.Since(c.began) },
+		Self: n.id, Settle: c.settle, Fence: func(at time.Duration) { n.agent.FenceFrom(at) }, ValuesKeys: func() []byte { return nil }})
+	n.coord.Start()
+	n.runner = &simRunner{node: n, bodies: map[string]*simBody{}, extra: map[string]time.Duration{}}
+	c.mu.Lock()
+	c.boots++
+	boot := fmt.Sprintf("%06d", c.boots)
+	n.addr = ln.Addr().String()
+	c.mu.Unlock()
+	kept, err := agent.OpenResults(filepath.Join(n.dir.Path(), "results"), log)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	n.agent = agent.New(agent.Config{
+		Results: kept, Before: func(ctx context.Context) { kept.Deliver(ctx, nil, n.report) },
+		Open:   scheduler.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Introduced.Supports()},
+		Runner: n.runner, Lines: nil, Log: log.Named("agent"), Clock: c.clock, Dial: n.dial,
+		Streams: streams.Source{Store: n.store, Fresh: n.fresh},
+	})
+	n.agent.Declare(c.targets(n.name), nil)
+	c.mu.Lock()
+	n.up, c.nodes[i] = true, n
+	c.mu.Unlock()
+	n.agent.Start()
+	return n
+}
+
+// fresh is a view of the node with all that is committed by now.
+func (n *simNode) fresh(ctx context.Context) (*state.View, error) {
+	led := n.c.leader()
+	if led == nil {
+		return nil, leader.ErrNotLeading
+	}
+	index, err := led.coord.ReadIndex(ctx)
+	if err == nil {
+		err = n.store.WaitIndex(ctx, index)
+	}
+	return n.store.View(), err
+}
+
+func simLogger(name string) hclog.Logger {
+	if os.Getenv("COFLUX_SIM_LOG") == "" {
+		return hclog.NewNullLogger()
+	}
+	return hclog.New(&hclog.LoggerOptions{Name: name, Level: hclog.Debug, TimeFormat: "05.000"})
+}
+
+func (c *simCluster) settle() []scheduler.Request {
+	out := []scheduler.Request{&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}}
+	if c.short > 0 {
+		out = append(out, &scheduler.PutSetting{Name: state.SettingShortLease, Value: c.short, Seed: true})
+	}
+	return out
+}
+
+// targets that a node offers: a program whose name ends with the name of a node is that node's alone.
+func (c *simCluster) targets(node string) (out []state.DeclaredTarget) {
+	for name := range c.programs {
+		if _, at, pinned := strings.Cut(name, "@"); pinned && at != node {
+			continue
+		}
+		out = append(out, state.DeclaredTarget{Module: "m", Name: name, Type: state.TypeTask},
+			state.DeclaredTarget{Module: "m", Name: name, Type: state.TypeWorkflow})
+		if source := c.sources[name]; source != nil {
+			out[len(out)-1].Trigger = source.Digest()
+		}
+	}
+	return out
+}
+
+// dial opens the connection of the node's agent to the leader that the node knows.
+func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
+	c := n.c
+	if !c.simNet.thawed(n.gone, n.name) {
+		return nil, wire.ErrCut
+	}
+	id, _, _ := n.host.Leader()
+	var to *simNode
+	for _, other := range c.live() {
+		if other.id == id {
+			to = other
+		}
+	}
+	if to == nil {
+		return nil, leader.ErrNotLeading
+	}
+	short, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	reach := func() bool {
+		return to == n || !c.simNet.cuts[[2]string{n.name, to.name}] && !c.simNet.cuts[[2]string{to.name, n.name}]
+	}
+	if !c.simNet.until(short.Done(), reach) {
+		return nil, fmt.Errorf("connect to %s: %w", to.name, short.Err())
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !to.up || !n.up {
+		return nil, fmt.Errorf("connect to %s: refused", to.name)
+	}
+	p := newSimPipe(c.simNet, n, to, c.encoded)
+	c.pipes[p] = true
+	coord, gone := to.coord, to.gone
+	c.wg.Go(func() {
+		if c.simNet.thawed(gone, to.name) {
+			_ = coord.ServeConn(context.Background(), p.ends[1])
+		}
+		p.ends[1].Cut()
+		p.wg.Wait()
+		c.mu.Lock()
+		delete(c.pipes, p)
+		c.mu.Unlock()
+	})
+	if to != n {
+		stop := context.AfterFunc(n.sim.LedBy(id), func() { // as peers.Router.Open does
+			if !c.loyal.Load() {
+				p.ends[0].Cut()
+			}
+		})
+		c.wg.Go(func() { <-p.ends[0].Done(); stop() })
+	}
+	return p.ends[0], nil
+}
+
+// kill ends the node as kill -9 does: its supervisor kills the bodies.
+func (n *simNode) kill() {
+	c := n.c
+	c.mu.Lock()
+	was := n.up
+	n.up = false
+	c.mu.Unlock()
+	if !was {
+		return
+	}
+	c.simNet.change(func() { close(n.gone); delete(c.simNet.frozen, n.name) })
+	n.runner.die()
+	c.raftNet.Kill(n.name)
+	c.cutStreams(n)
+	n.sim.stop()
+	n.coord.Stop()
+	n.host.Stop()
+	n.mux.Stop()
+	n.agent.Stop()
+}
+
+// cutStreams severs all streams of a node.
+func (c *simCluster) cutStreams(n *simNode) {
+	c.mu.Lock()
+	var cut []*simPipe
+	for p := range c.pipes {
+		if p.ends[0].node == n || p.ends[1].node == n {
+			cut = append(cut, p)
+		}
+	}
+	c.mu.Unlock()
+	for _, p := range cut {
+		p.sever()
+	}
+}
+
+// freeze stops everything of the node's process but its bodies and its supervisor, as SIGSTOP does.
+func (n *simNode) freeze() {
+	n.c.simNet.change(func() { n.c.simNet.frozen[n.name] = true })
+	n.c.isolateRaft(n, true)
+}
+
+// thaw lets it go on. It reads what lies in its sockets before it learns of anything else.
+func (n *simNode) thaw() {
+	n.c.simNet.change(func() { delete(n.c.simNet.frozen, n.name) })
+	n.c.isolateRaft(n, false)
+}
+
+// isolate cuts a node off from all others, or heals that.
+func (c *simCluster) isolate(n *simNode, cut bool) {
+	c.simNet.change(func() {
+		for _, o := range c.all() {
+			c.simNet.cuts[[2]string{n.name, o.name}] = cut && o != n
+			c.simNet.cuts[[2]string{o.name, n.name}] = cut && o != n
+		}
+	})
+	c.isolateRaft(n, cut)
+}
+
+func (c *simCluster) isolateRaft(n *simNode, cut bool) {
+	for _, o := range c.all() {
+		if o != n {
+			c.raftNet.CutBoth(n.name, o.name, cut)
+		}
+	}
+}
+
+// stop ends all nodes.
+func (c *simCluster) stop() {
+	for _, n := range c.all() {
+		n.kill()
+	}
+	c.simNet.change(func() { c.simNet.cuts = map[[2]string]bool{} })
+	c.mu.Lock()
+	pipes := maps.Clone(c.pipes)
+	c.mu.Unlock()
+	for p := range pipes {
+		p.sever()
+	}
+	c.wg.Wait()
+	for _, n := range c.all() {
+		_ = n.dir.Close()
+	}
+}

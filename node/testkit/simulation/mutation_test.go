@@ -1,0 +1,89 @@
+package simulation
+
+import (
+	"os"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/mutation"
+)
+
+// TestSimNoticesMutations shows that the virtual meshes can fail.
+func TestSimNoticesMutations(t *testing.T) { mutationSuite.Noticed(t) }
+
+// TestMutationsMatchSource fails when a change of the code has left a row behind.
+func TestMutationsMatchSource(t *testing.T) { mutationSuite.CheckSource(t) }
+
+func TestMutationsCompile(t *testing.T) {
+	if os.Getenv("COFLUX_SLOW") == "" {
+		t.Skip("takes seconds: set COFLUX_SLOW=1")
+	}
+	mutationSuite.CheckTypes(t)
+}
+
+var mutationSuite = mutation.Suite{
+	Packages: []string{"./node/testkit/simulation", "./node/agent", "./node/leader", "./node/storage/blob/maintenance"},
+	Env:      []string{"COFLUX_SIM_SEED=", "COFLUX_SIM_SEEDS=60"},
+	Bugs:     mutations,
+}
+
+// mutations are the planted bugs, by the tests that are named.
+var mutations = []mutation.Bug{
+	{"renewals are answered without a majority", "SimDeposedLeaderExtendsNoLease", "node/leader/serve.go", "if l.confirmLease(ctx) == nil && l.Agents", "if l.Agents"},
+	{"a new leader counts leases from nowhere", "SimNemesis|SimFrozenLeader", "node/leader/agents_leases.go", "at = a.started", "at = 0"},
+	{"leases run out early at the leader", "SimFrozenAgent", "node/leader/agents_leases.go", "return a.l.Awake() - at, heard", "return 2 * (a.l.Awake() - at), heard"},
+	{"leases run out late at the agent", "SimFrozenAgent", "node/agent/lease.go", "return lease / 10 * 7", "return lease / 10 * 14"},
+	{"leases count from the answer", "SimLeaseCountsFromTheSending", "node/agent/lease.go", "a.confirmLocked(at)", "a.confirmLocked(at - at + a.Clock())"},
+	{"the guard is not told of the lease", "SimFrozenAgent", "node/agent/lease.go", "		a.lease.contact = sent\n		a.Runner.AliveUntil(int64(a.lease.until()))", "		a.lease.contact = sent"},
+	{"the agent does not fence itself", "SimAgentFences", "node/agent/lease.go", "until > 0 && now >= until {", "false && now >= until {"},
+	{"an agent that runs something does not look at its leases", "SimAgentFences", "node/agent/lease.go", "len(a.executions)+len(a.asks) > 0", "len(a.asks) > 0"},
+	{"a fenced runner is taken for a broken one", "SimLeaseRenewed", "node/agent/execution.go", "			e.a.refused() // nothing was started\n			continue\n", ""},
+	{"a lost session waits for its dead", "SimFrozenAgent", "node/agent/lease.go", "		a.forgetLocked(e)\n", ""},
+	{"a hung stream is kept", "SimHungStream", "node/agent/lease.go", "silent = silent || now-at >= limit", "_, _ = at, limit"},
+	{"earlier terms are taken", "AgentRefuses", "node/agent/agent.go", "if w.Term < a.term {", "if false {"},
+	{"requests are forgotten with the stream", "SimNemesis", "node/agent/agent.go", "	a.askAgainLocked()\n", ""},
+	{"waits are forgotten with the stream", "SimNemesis", "node/agent/agent.go", "		e.selectAgainLocked()\n", "		_ = e\n"},
+	{"what is declared during hello is lost", "AgentDeclares", "node/agent/agent.go", "if !wasFresh || a.changed || a.manifests != nil {", "if !wasFresh || a.manifests != nil {"},
+	{"finished executions are forgotten", "SimKnown", "node/agent/execution.go", " || a.known.Has(w.Execution)", ""},
+	{"running executions are forgotten", "SimKnown", "node/agent/execution.go", "a.executions[w.Execution] != nil || ", ""},
+	{"work is placed on agents that are not there", "SimPlaces", "node/leader/agents.go", "	return soft\n}", "	for s := range a.l.Store.View().Sessions() {\n		if _, ok := soft.Sessions[s.ID]; !ok {\n			soft.Sessions[s.ID] = scheduler.SoftSession{Serves: servesOf(s)}\n		}\n	}\n	return soft\n}"},
+	{"what did not arrive is not sent again", "SimFrozenLeaderHolds|SimNemesis", "node/leader/agents.go", "if !known[name] {", "if false {"},
+	{"what is held in vain lives on", "SimCancel", "node/leader/agents.go", "		s.Send(&wire.Frame{Abort: &wire.Abort{Execution: name}})\n", ""},
+	{"processes that may be alive are not counted", "SimAttempts", "node/leader/agents.go", "return k == nil || k.held[execution] != nil", "return k == nil && false"},
+	{"blocked callers keep their slots", "SimFifty", "node/leader/agents.go", "			e.blocked = true\n			k.running--", "			e.blocked = false"},
+	{"answered waits wake later ones", "SimAnswered", "node/leader/agents.go", "	a.unwaitLocked(w, e)\n	if e.blocked && len(e.waits) == 0 {", "	if e.blocked {"},
+	{"free slots go unnoticed", "SimFiveHundred|SimBlockedRoots", "node/leader/leader.go", "	l.kicked = true\n", ""},
+	{"a refused proposal ends the lead", "SimLeaderOutlives", "node/leader/leader.go", "			if !l.resume() {\n				return\n			}", "			<-l.ctx.Done()\n			return"},
+	{"a first question without an answer ends the lead", "SimLeaderOutlives", "node/leader/coordinator.go", "if !clock.Pause(ctx, againAfter) {", "if true || !clock.Pause(ctx, againAfter) {"},
+	{"who waits for an attempt is not told of the last one", "SimRetry", "node/leader/agents_events.go", "		told := a.resolveLocked(&wire.Outcome{Execution: name, Result: result})\n", "		var told map[string]bool\n		if e.Result == result {\n			told = a.resolveLocked(&wire.Outcome{Execution: name, Result: result})\n		}\n"},
+	{"who waits for an input is not told", "SimInputs", "node/leader/agents_events.go", "a.resolveLocked(&wire.Outcome{Execution: e.Input.String(), Response: in.Response})", "_ = in"},
+	{"a wait for an input is not noted", "SimInputs", "node/leader/agents.go", "	a.l.kick()\n	a.l.note(session, q)", "	a.l.kick()"},
+	{"a poll of an input is not noted", "SimInputs", "node/leader/agents.go", "(input || !q.Poll)", "(input && !q.Poll || !q.Poll)"},
+	{"whatever is known wins", "SimTheFirst", "node/agent/execution_select.go", "if winner < 0 || q.looking && winner > 0 {", "if winner < 0 {"},
+	{"the time of a wait begins anew with each leader", "SimTheTime", "node/agent/execution_select.go", "			q.looking = q.looks()\n", "			q.looking = q.looks()\n			if q.timer != nil {\n				q.timer.Reset(q.request.Timeout.Duration())\n			}\n"},
+	{"waits for several do not wait", "SimSuspendingWaits", "node/agent/execution_select.go", "case !q.atOnce():", "case q.e == nil:"},
+	{"what ends a suspension is forgotten", "SimSuspendingWaits", "node/agent/execution_suspend.go", "		r.Handles = append(", "		_ = append("},
+	{"a suspension holds up nothing", "SimSuspensionThrough", "node/agent/execution_suspend.go", "Delay: int64(req.Delay), ", ""},
+	{"nodes drop what nothing names", "NodesDropWhat", "node/storage/blob/maintenance/sync.go", "if named[key] && len(ask)", "if len(ask)"},
+	{"nodes drop what the store has lost", "NodesDropWhat", "node/storage/blob/maintenance/sync.go", "case has:", "case has || err == nil:"},
+	{"a store loses what logs may name", "TheArchiveHas", "node/storage/blob/maintenance/sync.go", "if err != nil || !whole {", "if _ = whole; err != nil {"},
+	{"another bucket's content is not checked", "StoresAreRead", "node/storage/blob/maintenance/sync.go", "blob.Checked(key, r)", "r"},
+	{"a bucket that is away has nothing", "StoresAreRead", "node/storage/blob/maintenance/buckets.go", "if len(failed) > 0 {", "if false {"},
+	{"nodes without the store do not count", "NodeWithoutTheStoreRefusesDrops", "node/storage/blob/maintenance/peers.go", "store != \"\" && store != j.Buckets.first()", "store == j.Buckets.first() && false"},
+	{"blobs of what has waited are not held", "AgentHolds", "node/agent/asks.go", "a.Clock()-q.at > holdAfter", "false"},
+	{"the guard is not told of longer leases", "SimCutOffForAMinute", "node/agent/lease.go", "a.Runner.Extend(e.id, fenceOf(lease)-fenceOf(a.lease.short))", "_ = lease"},
+	{"leaders are not fenced", "SimTheOnlyVoterIsJoined", "node/leader/leases.go", "return s != nil && s.Node == l.Self && l.Host.Alone()", "return s != nil && s.Node == l.Self"},
+	{"results do not outlive their node", "SimAResult", "node/agent/asks.go", "now-q.at > keepAfter", "false"},
+	{"a poll with an old state counts", "SimTriggers", "scheduler/arrivals.go", "old.Version != r.Version || old.Waiting > 0,", "false,"},
+	{"the state is not committed with the runs", "SimTriggers", "scheduler/arrivals.go", "		t.Memory = append(t.Memory, m)\n", ""},
+	{"a renamed trigger loses its state", "SimTriggers", "scheduler/triggers_declare.go", "= from.Memory, from.Look,", "= nil, from.Look,"},
+	{"a name returns to an outdated state", "SimTriggers", "scheduler/triggers_declare.go", `t.Source.Name == name && t.Successor == ""`, "t.Source.Name == name"},
+	{"files of an unmounted share are forgotten", "SimTriggers", "node/storage/filescan/memory.go", "m.stamps[id] = -now\n", "delete(m.stamps, id)\n"},
+	{"content is not compared", "SimTriggers", "node/storage/filescan/filescan.go", "if r.version != versionOf(f) && (!known || r.processed.known()) {", "if false {"},
+	{"a survey leaves placement waiting", "SimTriggers", "node/leader/visibility.go", "		default:\n			v.of[session.ID] = scheduler.DirectoryVisible", "		default:\n			v.of[session.ID] = scheduler.DirectoryMissing"},
+	{"deliveries are not recorded", "SimWebhooks", "scheduler/webhooks.go", `if r.Delivery != "" {`, "if false {"},
+	{"the leader does not check for redeliveries", "SimWebhooks", "scheduler/webhooks.go", "Delivered(&d.View, old, r.Delivery, d.now)", `Delivered(&d.View, old, "", d.now)`},
+	{"deliveries expire with their requests", "SimWebhooks", "scheduler/webhooks.go", "ExpiresAt: d.now + DeliveryWindow", "ExpiresAt: d.now + 10_000"},
+	{"a refused delivery is acknowledged", "SimWebhooks", "scheduler/webhooks.go", "err != nil {\n\t\treturn Answer{}, err\n\t}\n\tsubmit :=", "err != nil {\n\t\treturn Answer{RunID: h.Run}, nil\n\t}\n\tsubmit :="},
+	{"a forwarded delivery without an id runs twice", "SimWebhooks", "scheduler/webhooks.go", `run != "" || err != nil {`, `err != nil {`},
+	{"a full stream is kept", "SimSlowAgent", "node/leader/serve.go", "		case <-s.Done():\n			cancel()\n", ""},
+}

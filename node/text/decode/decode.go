@@ -1,0 +1,39 @@
+// Package decode reads the texts that people give to the programs: in files, in variables and on standard input.
+package decode
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"strings"
+)
+
+// errUTF16 is what the shell of Windows writes with >.
+var errUTF16 = errors.New("it is in UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'")
+
+// Clean is what a person has written, without what editors add to it: a byte order mark, and the carriage returns of Windows line ends.
+func Clean(raw []byte) (string, error) {
+	if bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff")) || len(raw) > 1 && (raw[0] == 0) != (raw[1] == 0) {
+		return "", errUTF16
+	}
+	return Value(string(raw)), nil
+}
+
+// Value is Clean for what cannot be in UTF-16, such as a variable.
+func Value(text string) string {
+	text = strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\r\n", "\n")
+	return strings.TrimSuffix(text, "\r") // "$(cat FILE)" has left out the other half of the last line end
+}
+
+// File is the text in a file.
+func File(name string) (string, error) {
+	raw, err := os.ReadFile(name)
+	if err != nil {
+		return "", err
+	}
+	text, err := Clean(raw)
+	if err != nil {
+		return "", &os.PathError{Op: "read", Path: name, Err: err}
+	}
+	return text, nil
+}

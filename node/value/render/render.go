@@ -1,0 +1,231 @@
+// Package render writes the values of runs as plain JSON, for the command line and for the answers of webhooks.
+package render
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/text/escape"
+)
+
+// Renderer turns the encoded data of a value into JSON for people and programs.
+type Renderer struct {
+	References []client.Reference
+	Load       func(key string) ([]byte, error)
+	Err        error // the first one of Load
+	Brief      bool  // for people alone: objects as Python prints them, and nothing is loaded
+}
+
+// Render writes the data of a value.
+func (r *Renderer) Render(data []byte) (string, error) {
+	v, err := Decode(data)
+	if err != nil {
+		return "", fmt.Errorf("decode a value: %w", err)
+	}
+	return escaped(r.Any(v)), r.Err
+}
+
+// escaped is JSON in which no character is hidden: printable would make something else of them.
+func escaped(text string) string {
+	if strings.IndexFunc(text, escape.Hidden) < 0 {
+		return text
+	}
+	var b strings.Builder
+	for _, r := range text {
+		if !escape.Hidden(r) {
+			b.WriteRune(r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			fmt.Fprintf(&b, "\\u%04x", unit)
+		}
+	}
+	return b.String()
+}
+
+// Quoted is a text as JSON.
+func Quoted(text string) string {
+	var b strings.Builder
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false)
+	_ = enc.Encode(text) // a text can always be written
+	return strings.TrimSuffix(b.String(), "\n")
+}
+
+// lineWidth is how long a list or an object may be on one line.
+const lineWidth = 100
+
+// enclose puts the members of a list or an object on one line, or on lines of their own if that is too long. A list of plain
+// values stays on one.
+func enclose(open string, parts []string, end string) string {
+	nested := func(part string) bool { return strings.HasPrefix(part, "[") || strings.HasPrefix(part, "{") }
+	text := open + strings.Join(parts, ", ") + end
+	if len(text) <= lineWidth && !strings.Contains(text, "\n") || open == "[" && !slices.ContainsFunc(parts, nested) {
+		return text
+	}
+	return open + "\n  " + strings.ReplaceAll(strings.Join(parts, ",\n"), "\n", "\n  ") + "\n" + end
+}
+
+// Decode decodes JSON; numbers keep their text.
+func Decode(data []byte) (v any, err error) {
+	dec := json.NewDecoder(bytes.NewReader(data))
+	dec.UseNumber()
+	return v, dec.Decode(&v)
+}
+
+// Any writes a part of what Decode gave.
+func (r *Renderer) Any(v any) string {
+	switch v := v.(type) {
+	case bool:
+		return strconv.FormatBool(v)
+	case json.Number:
+		return v.String()
+	case string:
+		return Quoted(v)
+	case []any:
+		return r.list(v)
+	case map[string]any:
+		return r.object(v)
+	}
+	return "null"
+}
+
+func (r *Renderer) list(items []any) string {
+	parts := make([]string, 0, len(items))
+	for _, item := range items {
+		parts = append(parts, r.Any(item))
+	}
+	return enclose("[", parts, "]")
+}
+
+// object writes a typed wrapper, or a plain object with sorted keys.
+func (r *Renderer) object(m map[string]any) string {
+	items, hasItems := m["items"].([]any)
+	text, hasText := m["value"].(string)
+	number, hasNumber := m["value"].(json.Number)
+	index, hasIndex := m["index"].(json.Number)
+	printed, _ := m["text"].(string)
+	switch kind, _ := m["type"].(string); {
+	case kind == "dict" && hasItems:
+		return r.dict(items)
+	case (kind == "set" || kind == "tuple") && hasItems:
+		return r.list(items)
+	case (kind == "datetime" || kind == "date" || kind == "time" || kind == "decimal" || kind == "uuid") && hasText:
+		return Quoted(text)
+	case kind == "duration" && hasNumber:
+		return number.String()
+	case kind == "stream":
+		id, _ := m["id"].(string)
+		return enclose("{", []string{member("stream", id)}, "}")
+	case kind == "default" && len(m) == 1:
+		return Quoted("(default)")
+	case kind == "ref" && hasIndex:
+		n, err := index.Int64()
+		if err != nil || n < 0 || n >= int64(len(r.References)) {
+			return "null"
+		}
+		if r.Brief {
+			return cmp.Or(printed, "…")
+		}
+		return r.reference(r.References[n], printed)
+	}
+	pairs := make([]any, 0, 2*len(m))
+	for _, k := range slices.Sorted(maps.Keys(m)) {
+		pairs = append(pairs, k, m[k])
+	}
+	return r.dict(pairs)
+}
+
+func (r *Renderer) dict(pairs []any) string {
+	var parts []string
+	for i := 0; i+1 < len(pairs); i += 2 {
+		key := r.Any(pairs[i])
+		if _, isText := pairs[i].(string); !isText && !strings.HasPrefix(key, `"`) {
+			key = Quoted(key)
+		}
+		parts = append(parts, key+": "+r.Any(pairs[i+1]))
+	}
+	return enclose("{", parts, "}")
+}
+
+// reference writes what a value refers to, with the id by which a command finds it.
+func (r *Renderer) reference(ref client.Reference, printed string) string {
+	switch ref.Type {
+	case "execution":
+		return enclose("{", []string{member("execution", ref.ExecutionID), member("target", ref.Module+"/"+ref.Target)}, "}")
+	case "input":
+		return enclose("{", []string{member("input", ref.InputID)}, "}")
+	case "asset":
+		a := client.AssetSummary{Name: ref.Name, TotalCount: ref.TotalCount, TotalSize: ref.TotalSize}
+		if ref.Asset != nil {
+			a = *ref.Asset
+		}
+		return enclose("{", []string{member("asset", ref.AssetID), member("name", a.Name), member("files", a.TotalCount), member("bytes", a.TotalSize)}, "}")
+	case "fragment":
+		return r.fragment(ref, printed)
+	}
+	return "null"
+}
+
+func member(name string, value any) string {
+	b, err := json.Marshal(value)
+	if err != nil {
+		return Quoted(name) + ": null"
+	}
+	return Quoted(name) + ": " + string(b)
+}
+
+// fragment writes a part that is a blob of its own, with what Python prints of it if that is known. Models are JSON, and so can numbers be that JSON does not have.
+func (r *Renderer) fragment(ref client.Reference, printed string) string {
+	var metadata struct{ Type, Model string }
+	_ = json.Unmarshal(ref.Metadata, &metadata) // what is missing is not shown
+	isNumber := ref.Format == "pickle" && metadata.Type == "float" && ref.Size < 64
+	if ref.Format == "json" || isNumber {
+		data, err := r.Load(ref.BlobKey)
+		if r.Err == nil {
+			r.Err = err
+		}
+		var compact bytes.Buffer
+		if !isNumber && json.Compact(&compact, data) == nil && compact.Len() > 0 {
+			return compact.String()
+		}
+		if name := notFinite(data); isNumber && name != "" {
+			return Quoted(name)
+		}
+	}
+	parts := []string{member("blob", ref.BlobKey), member("format", ref.Format)}
+	if kind := cmp.Or(metadata.Type, metadata.Model); kind != "" {
+		parts = append(parts, member("type", kind))
+	}
+	if printed != "" {
+		parts = append(parts, member("text", printed))
+	}
+	return enclose("{", append(parts, member("bytes", ref.Size)), "}")
+}
+
+// notFinite names the float at the end of a pickle: its code, 8 bytes, and the end of the pickle. "" if it is an ordinary one.
+func notFinite(pickle []byte) string {
+	n := len(pickle) - 10
+	if n < 0 || pickle[n] != 'G' {
+		return ""
+	}
+	switch f := math.Float64frombits(binary.BigEndian.Uint64(pickle[n+1:])); {
+	case math.IsNaN(f):
+		return "NaN"
+	case math.IsInf(f, 1):
+		return "Infinity"
+	case math.IsInf(f, -1):
+		return "-Infinity"
+	}
+	return ""
+}
