@@ -50,6 +50,8 @@ class Prompt(Generic[T]):
         again still finds the answers that it already got.
     """
 
+    _reuse_answer = True  # a class default, because pickles of version 0.1.0 lack the attribute
+
     def __init__(
         self,
         template: str,
@@ -63,7 +65,8 @@ class Prompt(Generic[T]):
     ) -> None:
         if not isinstance(reuse_answer, bool):
             raise TypeError(f"reuse_answer must be True or False, not {reuse_answer!r}")
-        self._reuse_answer = reuse_answer
+        if not reuse_answer:
+            self._reuse_answer = False
         self._template = template
         self._model: Any = model
         self._title = title

@@ -1,0 +1,152 @@
+"""Stored pickles, keys and code hashes contain names of this package, so those names are a format.
+
+stored_data.json was written by version 0.1.0 (commit 9a33083f) with the functions of this file.
+Never regenerate it with a later version.
+"""
+
+import base64
+import copy
+import hashlib
+import json
+import os
+import pickletools
+import sys
+import tempfile
+import unittest
+
+import coflux
+from coflux import _codec, _errors, _failures, _fragments, _reach
+
+VERSION = "%d.%d" % sys.version_info[:2]
+
+
+@coflux.task(retries=2)
+def build(part: int) -> int:
+    return part
+
+
+def adder(amount):
+    return lambda value: value + amount
+
+
+def chained():
+    error = ValueError("outer")
+    error.__cause__ = coflux.ExecutionTimeout("inner")
+    return error
+
+
+def samples():
+    """Returns a value of each kind whose pickle names this package."""
+    entry = coflux.AssetEntry("a.txt", "0" * 64, 3, {"type": "text/plain"})
+    return {
+        "execution": coflux.Execution("R:2:1", "shop", "build"),
+        "input": coflux.Input("R/i1"),
+        "typed input": coflux.Input[int]("R/i2"),
+        "asset": coflux.Asset("A1", coflux.AssetMetadata("report", 1, 3)),
+        "asset entry": entry,
+        "stream": coflux.Stream("R:2_0").slice(1, 5),
+        "cache": coflux.Cache(60, params="day", version="2"),
+        "defer": coflux.Defer(params="day"),
+        "retries": coflux.Retries(3, when=ValueError),
+        "streams": coflux.Streams(buffer=5),
+        "target": build,
+        "target with options": build.with_cache(60),
+        "prompt": coflux.Prompt("Ship {order}?", bool).with_key("ship"),
+        "metric": coflux.Metric("loss", group="training", scale=coflux.MetricScale("y")),
+        "cost": coflux.Cost("shop/build", 1, 2, 0, 1.5, 10, 20, True, None, 3, 4, 5),
+        "execution error": coflux.ExecutionError("shop.Declined", "no funds"),
+        "remote error": _errors.rebuild("builtins.KeyError", "'a'", None, "traceback"),
+        "cancelled": coflux.ExecutionCancelled(),
+        "chained error": chained(),
+        "function": coflux.log_info,
+        "closure": adder(2),
+    }
+
+
+def keys(value):
+    """Returns a digest of everything that the cache key of an argument is made of."""
+    with tempfile.TemporaryDirectory() as directory:
+        wire = _codec.serialize(value, directory, keyed=True)
+        parts = [wire.get("key"), wire["value"], wire.get("exact")]
+        for reference in wire["references"]:
+            if reference[0] == "fragment":
+                with open(reference[2], "rb") as file:
+                    parts.append(file.read().hex())
+    return hashlib.sha256(json.dumps(parts).encode()).hexdigest()[:16]
+
+
+def hashed_names(public):
+    """Returns the names by which Cache(code=True) hashes what a task may use of this package."""
+    values = [getattr(coflux, name) for name in public]
+    values += [coflux.new_files("/a"), coflux.Checkpoint("a")]
+    hasher = _reach._Reach()
+    hasher.visit(values)
+    return [line for line in hasher.lines if line.startswith("coflux.")]
+
+
+def strings(data):
+    return {value for _, value, _ in pickletools.genops(data) if isinstance(value, str)}
+
+
+def state(value):
+    """Returns something that is equal for equal samples, many of which have no __eq__."""
+    if isinstance(value, BaseException):
+        return str(value), value.__cause__ and state(value.__cause__)
+    if isinstance(value, type(build)):
+        return value.fn, value.wire()
+    if type(value).__eq__ is object.__eq__ and not callable(value) or type(value) is coflux.Prompt:
+        return type(value), vars(value)
+    return type(value), value
+
+
+class StoredData(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        with open(os.path.join(os.path.dirname(__file__), "stored_data.json")) as file:
+            cls.stored = json.load(file)
+
+    def test_old_pickles_load(self):
+        for name, value in samples().items():
+            if name != "closure":
+                with self.subTest(name):
+                    loaded = _fragments.copied(value)[0]
+                    old = _fragments._load(base64.b64decode(self.stored["pickles"][name]), [])
+                    self.assertIs(type(old), type(loaded))
+                    self.assertEqual(state(old), state(loaded))
+
+    def test_old_closure_loads_in_its_python_version(self):
+        data = base64.b64decode(self.stored["pickles"]["closure"])
+        if VERSION == "3.10":
+            self.assertEqual(_fragments._load(data, [])(1), 3)
+        else:
+            with self.assertRaisesRegex(ValueError, "comes from Python 3.10"):
+                _fragments._load(data, [])
+
+    def test_new_pickles_have_the_old_names(self):
+        """Older nodes read them during an upgrade."""
+        for name, value in samples().items():
+            with self.subTest(name):
+                old = base64.b64decode(self.stored["pickles"][name])
+                self.assertEqual(strings(_fragments._dumps(value)), strings(old))
+
+    def test_old_exception_state_loads(self):
+        error = _errors.rebuild("builtins.ValueError", "outer", self.stored["exception"])
+        self.assertIs(type(error.__cause__), coflux.ExecutionTimeout)
+        self.assertEqual(_failures.pack(chained()), self.stored["exception"])
+        self.assertEqual(str(copy.copy(coflux.ExecutionError("a.B", "c"))), "c")
+
+    def test_old_names_resolve(self):
+        for name in self.stored["names"]:
+            with self.subTest(name):
+                module, _, attribute = name.rpartition(".")
+                found = _fragments._load(f"c{module}\n{attribute}\n.".encode(), [])
+                self.assertEqual(found.__name__, attribute)
+
+    def test_keys_are_unchanged(self):
+        if VERSION not in self.stored["keys"]:
+            self.skipTest("no keys were recorded with this version of Python")
+        found = {name: keys(value) for name, value in samples().items() if name != "closure"}
+        self.assertEqual(found, self.stored["keys"][VERSION])
+
+    def test_code_hashes_are_unchanged(self):
+        self.assertEqual(hashed_names(self.stored["public"]), self.stored["hashed names"])
