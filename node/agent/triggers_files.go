@@ -82,6 +82,7 @@ func (f *filesLook) run() error {
 	if err != nil {
 		return err
 	}
+	memory.UpgradedAt = f.ask.UpgradedAt
 	poll := memory.Compare(listing, f.ask.Now, f.a.Values.User.Open)
 	said := wire.Looked{ID: f.ask.ID, Waits: poll.Waits(), Notes: poll.Notes(), AgainMS: poll.Again.Milliseconds()}
 	left, failure := f.runsOf(poll.Ready), poll.Err

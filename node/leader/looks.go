@@ -212,6 +212,11 @@ func (k *looks) sendLocked(view *state.View, t *state.Trigger, a *asked) {
 		w := k.of[a.triggerKey]
 		look.Hold, v.fresh = v.empty && a.trial == nil && !w.Last.Held, false
 	}
+	for m := range view.Members() {
+		if m.Supports(probeSchema) && t.Source.Kind == state.SourceFiles {
+			look.UpgradedAt = min(cmp.Or(look.UpgradedAt, m.SchemaAt), m.SchemaAt)
+		}
+	}
 	for _, name := range t.Source.Secrets {
 		look.Secrets = append(look.Secrets, k.l.secretOf(view, t.Workspace, name))
 	}

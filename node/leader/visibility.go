@@ -20,6 +20,8 @@ const (
 	// resurvey is the max pause between surveys while a node does not see the directories. Its runs
 	// may be waiting for that, and a trigger does not poll while it is paused or has a backlog.
 	resurvey = 30 * time.Second
+	// maxVerdictAge is for how long after a survey placement relies on it.
+	maxVerdictAge = 15 * time.Second
 	// probeSchema is the schema number from which agents answer probes.
 	probeSchema = 3
 )
@@ -36,6 +38,8 @@ type visibility struct {
 	survey *survey // the latest
 	// fresh means that a survey has ended and no poll has followed it.
 	fresh bool
+	// stale means that placement waits for the next survey, because the latest is too old.
+	stale bool
 	// empty means that no node saw a file, so the survey has shown nothing.
 	empty bool
 	// problem describes how the nodes differ, and repeats counts the surveys in a row that found one.
@@ -67,11 +71,12 @@ func (k *looks) visibility(t *state.Trigger, session string) scheduler.Visibilit
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	v := k.visibilityLocked(triggerKey{t.Workspace, t.Name()})
-	if v.of[session] == scheduler.VisibilityUnknown {
-		v.wanted[session] = true
+	if s := v.survey; s != nil && s.ended && len(s.sessions) > 0 && k.l.Clock() >= s.deadline+maxVerdictAge {
+		v.stale = true
 	}
-	if t.Source.Copy && v.failed[session] { // copies are meant for nodes that do not have the directory
-		return scheduler.DirectoryVisible
+	if v.stale || v.of[session] == scheduler.VisibilityUnknown {
+		v.wanted[session] = true
+		return scheduler.VisibilityUnknown
 	}
 	return v.of[session]
 }
@@ -101,7 +106,7 @@ func (k *looks) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibil
 	}
 	for session := range v.wanted {
 		if s.pending[session] == nil { // it cannot be asked, because it has other tags or other code
-			v.of[session] = scheduler.DirectoryVisible
+			v.of[session] = cmp.Or(v.of[session], scheduler.DirectoryVisible)
 		}
 	}
 	maps.DeleteFunc(v.of, func(session string, _ scheduler.Visibility) bool { return view.Session(session) == nil })
@@ -187,6 +192,7 @@ func (k *looks) endSurveyLocked(key triggerKey, v *visibility) {
 		poller = w.node
 	}
 	v.judge(poller)
+	v.stale = false
 	v.survey.ended, v.survey.deadline, v.fresh = true, k.l.Clock()+surveyGrace, true
 	if len(v.wanted) > 0 || !maps.Equal(before, v.of) {
 		k.l.kick() // placement asks again for sessions that are still unknown

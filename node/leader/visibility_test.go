@@ -93,3 +93,18 @@ func TestANodeWithoutTheShareIsAskedAgainWithoutPolls(t *testing.T) {
 		t.Error("no survey follows")
 	}
 }
+
+func TestPlacementDoesNotRelyOnAnOldSurvey(t *testing.T) {
+	t.Parallel()
+	now := time.Duration(0)
+	agents, _ := agentsWith(t, func() time.Duration { return now })
+	k, key, trigger := newLooks(agents.l), triggerKey{"w", "m/f"}, &state.Trigger{Workspace: "w", Module: "m", Target: "f"}
+	v := k.visibilityLocked(key)
+	v.survey = surveyOf("x|x")
+	k.endSurveyLocked(key, v)
+	fresh := k.visibility(trigger, "a")
+	now += 2 * maxVerdictAge
+	if old := k.visibility(trigger, "a"); fresh != scheduler.DirectoryVisible || old != scheduler.VisibilityUnknown || !v.wanted["a"] {
+		t.Errorf("at first %v, later %v, wanted %v", fresh, old, v.wanted)
+	}
+}

@@ -78,10 +78,10 @@ func (l *Listing) nearestMarker(f File) (File, bool) {
 func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
 	m, l := p.memory, p.listing
 	// A marker that had its run has a stamp. Those from before an upgrade or existing=False count as such.
-	used := m.upgraded() || len(m.before) == 0 && p.source.SkipExisting
+	existing := len(m.before) == 0 && p.source.SkipExisting
 	for _, marker := range l.markers {
 		id := identityOf(marker)
-		if p.present[id] = true; used {
+		if p.present[id] = true; existing || m.predatesUpgrade(marker) {
 			m.stamps[id] = started
 		}
 	}

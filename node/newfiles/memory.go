@@ -72,6 +72,9 @@ func hashNumbers(a, b int64) uint32 {
 // The parts of its two tables are JSON strings in base64. Each is a sorted list of identities, each
 // of which is followed by its stamp or record.
 type Memory struct {
+	// UpgradedAt is the log time of the upgrade from version 0.1.0. 0 means just before this poll.
+	UpgradedAt int64
+
 	stamps  map[identity]int64
 	records map[identity]record
 	scope   scope

@@ -103,7 +103,7 @@ func (p *Poll) classify() (candidates, unhashed []File) {
 		case known:
 		case p.source.SkipExisting && len(m.before) == 0:
 			m.stamps[id], known = started, true
-		case m.upgraded() && p.listing.overlookedBeforeUpgrade(f):
+		case m.overlookedBeforeUpgrade(p.listing, f):
 			m.stamps[id], known, r.remark = started, true, remarkOverlooked
 		case widened != nil && widened(f):
 			m.stamps[id], known, r.remark = started, true, remarkWidened

@@ -41,6 +41,8 @@ type watcher struct {
 	parts   map[string][]byte
 	written int // parts, by the latest poll
 	last    *Poll
+
+	upgradedAt int64
 }
 
 // poll returns the groups that get runs, such as "a b | c".
@@ -64,6 +66,7 @@ func (w *watcher) compare(second int64, listing *Listing) string {
 	w.Helper()
 	m, err := Load(maps.Clone(w.parts))
 	must(w.T, err)
+	m.UpgradedAt = w.upgradedAt
 	w.last = m.Compare(listing, (epoch+second)*1000, os.Open)
 	var groups []string
 	for _, g := range w.last.Ready {
@@ -221,6 +224,11 @@ func TestAnUpgradeStartsNoRun(t *testing.T) {
 	w.wantNote("had overlooked")
 	below := at(0, "day=1/a", "1")
 	(&watcher{T: t, parts: released(), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", below, marker), poll(99, "", below, marker))
+
+	// A trigger that was paused finds what was delivered after the upgrade.
+	delivered := []File{below, marker, copied(50, at(0, "x/day=2/a", "1")), copied(51, at(1, "x/_SUCCESS", ""))}
+	w = &watcher{T: t, parts: released(), source: state.Source{Marker: "_SUCCESS"}, upgradedAt: (epoch + 10) * 1000}
+	w.play(poll(99, "", delivered...), poll(100, "x/day=2/a", delivered...))
 }
 
 // A node of version 0.1.0 reads only the stamps.

@@ -36,15 +36,21 @@ func (old scope) widened(s *state.Source) func(File) bool {
 	}
 }
 
-// upgraded reports whether the latest poll was the last of version 0.1.0.
-func (m *Memory) upgraded() bool { return m.scope.Since == 0 && len(m.before) > 0 }
+// predatesUpgrade reports whether this is the first poll after version 0.1.0, and the file was there
+// at the upgrade. A paused trigger polls long after that.
+func (m *Memory) predatesUpgrade(f File) bool {
+	return m.scope.Since == 0 && len(m.before) > 0 && (m.UpgradedAt == 0 || f.Touched/1e6 < m.UpgradedAt)
+}
 
 // overlookedBeforeUpgrade reports whether version 0.1.0 would never have started a run for a file:
 // its marker is in a parent directory, its pattern is the plain name of a directory in S3, or its
 // pattern spells out a name with brackets. Such files may be years old.
-func (l *Listing) overlookedBeforeUpgrade(f File) bool {
+func (m *Memory) overlookedBeforeUpgrade(l *Listing, f File) bool {
+	if !m.predatesUpgrade(f) {
+		return false
+	}
 	if marker, ok := l.nearestMarker(f); ok && marksTree(l.source.Marker) && directory(marker.Path) != directory(f.Path) && marker.Modified >= f.Modified {
-		return true
+		return m.predatesUpgrade(marker)
 	}
 	return slices.ContainsFunc(l.source.What, func(text string) bool {
 		literal, _, _ := strings.Cut(text, "*")

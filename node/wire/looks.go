@@ -20,6 +20,8 @@ type Look struct {
 	Trial bool `codec:"tr,omitempty"`
 	// Hold starts no runs for files, because the leader does not know yet which nodes see them.
 	Hold bool `codec:"h,omitempty"`
+	// UpgradedAt is the log time at which the first node got a version after 0.1.0, 0 if it is unknown.
+	UpgradedAt int64 `codec:"u,omitempty"`
 }
 
 // Probe asks an agent for the first files that it sees in the directories of a trigger.

@@ -86,7 +86,7 @@ def _totals(table: Table, column: str) -> Iterator[int]:
         labels = [cell for cell in cells if isinstance(cell, str)]
         may_be = any(map(_TOTAL.search, labels)) or number == last and count > 1 and None in cells
         adds_up = amount and (math.isclose(amount, whole) or math.isclose(amount, section))
-        if may_be and adds_up or count and any(map(_TOTAL_LABEL.fullmatch, labels)):
+        if may_be and adds_up or len(amounts) > 1 and any(map(_TOTAL_LABEL.fullmatch, labels)):
             section = 0.0
             yield number
         else:
@@ -147,6 +147,8 @@ def _decimals(value: Any) -> Readings:
         text = before + after if before in ("", "-", "+", "(") or after in ("", "-", ")") else ""
         if text == "-":  # the accounting format shows zero as "$ -"
             return {_ANY: Decimal(0)}
+        if text[:2] in ("-.", "-,"):  # "Fr. -.50" is half a franc in Switzerland, and negative elsewhere
+            return {}
     signed = _SIGNED.fullmatch(_NO_CENTS.sub("00", text))
     if not signed:
         return {}

@@ -196,6 +196,9 @@ class Types(Case):
             with self.subTest(cells):
                 self.assertEqual(repr([amount for _, amount in self.values(column(cells), types={"amount": kind})]), repr(wanted))
 
+    def test_a_dash_in_place_of_zero_is_refused(self) -> None:
+        self.refuses(column("Fr. 12.-|Fr. –.50"), "Row 3", types={"amount": Decimal})
+
     def test_years_with_two_digits(self) -> None:
         self.assertEqual(self.values(column("31.12.26"), types={"amount": date}, warns="row 2 is in 2026"), [("x", date(2026, 12, 31))])
 
@@ -205,6 +208,7 @@ class Types(Case):
         for rows, warns in [
             ("a;1|b;2|Sum 2026;3|Printed today;", "row 4"),
             ("a;1|b;2|Zwischensumme A;3|c;4|Zwischensumme B;4|Gesamt;7", "rows 4, 6 and 7"),
+            ("Total;3|a;1|b;2", "row 2"),
             ("a;1|Total;9", "row 3"),  # of rows that are hidden
             ("a;1|Summer sale;5|Total Energies;2", ""),
         ]:
