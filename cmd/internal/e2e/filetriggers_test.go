@@ -214,7 +214,16 @@ def size(path: Path):
 @workflow(on=new_files(DROP, rest=0, every=1, existing=False))
 def load(path: Path):
     return [size(path) for _ in range(3)]
+
+@task
+def original_size(file: File):
+    return file.origin.stat().st_size
+
+@workflow(on=new_files(DROP + "/below", rest=0, every=1))
+def load_copy(file: File):
+    return [original_size(file) for _ in range(3)]
 `)
+	m.drop("below/.", "")
 	m.drop("existing", "")
 	wrapper := filepath.Join(m.dir, "private-mounts")
 	m.must(os.WriteFile(wrapper, fmt.Appendf(nil, "#!/bin/sh\nexec unshare --mount %q \"$@\"\n", m.program), 0o700))
@@ -233,12 +242,12 @@ def load(path: Path):
 		}
 		inside("mount", "-t", "tmpfs", "none", drop)
 		if i == 0 {
-			blind.cli("triggers", "resume", "load")
+			blind.cli("triggers", "resume", "load", "load_copy")
 		}
 		blind.inspected("load", "the nodes see different folders: "+blind.name+" does not see")
-		for range 4 {
+		for _, dir := range []string{"", "below/", "", "below/"} {
 			files++
-			m.drop(strconv.Itoa(files), "")
+			m.drop(dir+strconv.Itoa(files), "")
 		}
 		await(t, patience, func() string {
 			list, err := blind.client.Runs(t.Context(), m.workspace, client.RunQuery{Limit: 100})
