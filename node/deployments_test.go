@@ -12,12 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/testkit"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
+	"github.com/coflux-mesh/coflux/node/testkit"
 )
 
 // deployVersion deploys a module shop whose helper says the version, through a node.
@@ -148,8 +147,8 @@ func TestCodeIsTriedWhereItIsServed(t *testing.T) {
 	if _, err := deployVersion(t, b, "1", ""); err != nil || tried(b) || !tried(a) {
 		t.Errorf("%v; tried by a: %v, by b: %v", err, tried(a), tried(b))
 	}
-	var refused *api.Error
-	if _, _, _, err := b.modules.TryCode(t.Context(), &state.Workspace{Project: "default", Name: "nobodys"}, api.Code{}); !errors.As(err, &refused) || refused.Ask != "" {
+	var refused *apitype.Error
+	if _, _, _, err := b.modules.TryCode(t.Context(), &state.Workspace{Project: "default", Name: "nobodys"}, apitype.DeploymentCode{}); !errors.As(err, &refused) || refused.Ask != "" {
 		t.Errorf("a workspace without nodes: %v", err)
 	}
 }

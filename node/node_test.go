@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/pyexec/testpython"
@@ -80,8 +80,8 @@ func patiently[T any](ctx context.Context, ask func(context.Context) (T, error))
 	defer cancel()
 	for {
 		answer, err := ask(ctx)
-		var refused *api.Error
-		passes := errors.As(err, &refused) && (refused.Code == api.CodeNoQuorum || refused.Code == api.CodeBehind)
+		var refused *apitype.Error
+		passes := errors.As(err, &refused) && (refused.Code == apitype.CodeNoQuorum || refused.Code == apitype.CodeBehind)
 		if !passes || !clock.Pause(ctx, 20*time.Millisecond) {
 			return answer, err
 		}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/node/mesh/members"
@@ -25,15 +25,15 @@ import (
 type nodes struct{ *Node }
 
 // List shows the mesh as this node sees it. Gossip says which nodes are there, Raft says which vote, and each node says how busy it is.
-func (n nodes) List(ctx context.Context) client.Nodes {
+func (n nodes) List(ctx context.Context) apitype.Nodes {
 	leader, term, _ := n.host.Leader()
-	out := client.Nodes{
-		Leader:   client.OrNil(leader),
+	out := apitype.Nodes{
+		Leader:   apitype.OrNil(leader),
 		Term:     term,
 		Index:    n.store.Index(),
 		Paused:   n.store.View().Paused(),
 		Insecure: n.cfg.insecure(),
-		Nodes:    []client.Node{},
+		Nodes:    []apitype.Node{},
 	}
 	quorum, cancel := context.WithTimeout(ctx, time.Second)
 	_, err := n.router.ReadIndex(quorum)
@@ -59,7 +59,7 @@ func (n nodes) List(ctx context.Context) client.Nodes {
 		}
 		role := roles[m.ID]
 		if mine := n.host.ClusterID(); role == "" && m.ClusterID != "" && m.ClusterID != mine && mine != "" {
-			role = client.RoleOther
+			role = apitype.RoleOther
 		}
 		out.Nodes = append(out.Nodes, describe(m, role, manifests[m.ID]))
 	}
@@ -67,7 +67,7 @@ func (n nodes) List(ctx context.Context) client.Nodes {
 		if seen[id] {
 			continue
 		}
-		gone := client.Node{ID: id, Role: role, State: "gone", Modules: []client.NodeModule{}}
+		gone := apitype.Node{ID: id, Role: role, State: "gone", Modules: []apitype.NodeModule{}}
 		if row := view.Member(id); row != nil {
 			gone.Name, gone.Version = row.Name, row.Version
 		}
@@ -78,7 +78,7 @@ func (n nodes) List(ctx context.Context) client.Nodes {
 	}
 	out.Drains = api.Drains(n.store.View())
 	out.Nodes = withResources(view, withSilence(view, out.Nodes))
-	slices.SortFunc(out.Nodes, func(x, y client.Node) int {
+	slices.SortFunc(out.Nodes, func(x, y apitype.Node) int {
 		return cmp.Or(strings.Compare(x.Name, y.Name), strings.Compare(x.ID, y.ID))
 	})
 	now := n.standings.Now(ctx)
@@ -94,20 +94,20 @@ func (n nodes) List(ctx context.Context) client.Nodes {
 const pastAfter = 24 * time.Hour
 
 // past tells whether a node was probably a container or a machine that does not come back.
-func past(row *state.Member, n client.Node, now time.Time) bool {
+func past(row *state.Member, n apitype.Node, now time.Time) bool {
 	return row != nil && row.AwaySince > 0 && n.State == "gone" && (n.Role == "replica" || n.Role == "none") && now.Sub(time.UnixMilli(row.AwaySince)) > pastAfter
 }
 
 // withSilence marks the nodes that are out of contact while they run something. It also lists those that gossip has forgotten.
-func withSilence(view *state.View, nodes []client.Node) []client.Node {
+func withSilence(view *state.View, nodes []apitype.Node) []apitype.Node {
 	for s := range view.Sessions() {
 		if s.SilentSince == 0 || s.State == state.SessionLost {
 			continue
 		}
-		i := slices.IndexFunc(nodes, func(n client.Node) bool { return n.ID == s.Node })
+		i := slices.IndexFunc(nodes, func(n apitype.Node) bool { return n.ID == s.Node })
 		if i < 0 {
 			i = len(nodes)
-			nodes = append(nodes, client.Node{ID: s.Node, Name: s.NodeName, Role: "none", State: "gone", Modules: []client.NodeModule{}})
+			nodes = append(nodes, apitype.Node{ID: s.Node, Name: s.NodeName, Role: "none", State: "gone", Modules: []apitype.NodeModule{}})
 		}
 		nodes[i].SilentSince = &s.SilentSince
 	}
@@ -115,7 +115,7 @@ func withSilence(view *state.View, nodes []client.Node) []client.Node {
 }
 
 // withResources adds what the sessions of the nodes say: resources and how much of them is in use, tags, and whether they drain.
-func withResources(view *state.View, nodes []client.Node) []client.Node {
+func withResources(view *state.View, nodes []apitype.Node) []apitype.Node {
 	stock := scheduler.NewStock(view)
 	for i := range nodes {
 		for s := range view.SessionsByNode(nodes[i].ID) {
@@ -127,11 +127,11 @@ func withResources(view *state.View, nodes []client.Node) []client.Node {
 	return nodes
 }
 
-func describe(m gossip.Member, role string, content []byte) client.Node {
+func describe(m gossip.Member, role string, content []byte) apitype.Node {
 	if role == "" {
 		role = "none"
 	}
-	node := client.Node{
+	node := apitype.Node{
 		ID:      m.ID,
 		Name:    m.Name,
 		Address: m.GossipAddr,
@@ -142,14 +142,14 @@ func describe(m gossip.Member, role string, content []byte) client.Node {
 		Version: m.Version,
 		Self:    m.Self,
 		Since:   m.Since.UnixMilli(),
-		Modules: []client.NodeModule{},
+		Modules: []apitype.NodeModule{},
 	}
 	modules.Describe(content, &node)
 	return node
 }
 
 // askLoad fills in the slots of the nodes that answer within a moment, and gathers the faults that they see.
-func (n nodes) askLoad(ctx context.Context, list []client.Node) []client.Fault {
+func (n nodes) askLoad(ctx context.Context, list []apitype.Node) []apitype.Fault {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -176,15 +176,15 @@ func (n nodes) askLoad(ctx context.Context, list []client.Node) []client.Fault {
 		})
 	}
 	wg.Wait()
-	var out []client.Fault
+	var out []apitype.Fault
 	for _, f := range wire.Together(faults) {
-		out = append(out, client.Fault{Kind: f.Kind, Node: f.Node, Text: f.Text, Since: time.Now().Add(-f.For).UnixMilli()})
+		out = append(out, apitype.Fault{Kind: f.Kind, Node: f.Node, Text: f.Text, Since: time.Now().Add(-f.For).UnixMilli()})
 	}
 	return out
 }
 
 // Standing tells how many more nodes the mesh may lose.
-func (n nodes) Standing(ctx context.Context) api.Standing { return n.standings.Now(ctx) }
+func (n nodes) Standing(ctx context.Context) apitype.Standing { return n.standings.Now(ctx) }
 
 // PassOn gives a client's request to another node by its peer port, as its HTTP port may be reachable for clients only.
 func (n nodes) PassOn(w http.ResponseWriter, r *http.Request, id string) error {
@@ -213,7 +213,7 @@ func (n nodes) Ready(ctx context.Context) (bool, string) {
 	ctx, cancel := context.WithTimeout(ctx, readyPatience)
 	defer cancel()
 	view, err := n.router.Linear(ctx)
-	var refused *api.Error
+	var refused *apitype.Error
 	if errors.As(err, &refused) {
 		return false, refused.Message
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 func TestNodesOfThePast(t *testing.T) {
@@ -14,15 +14,15 @@ func TestNodesOfThePast(t *testing.T) {
 	away := func(d time.Duration) *state.Member { return &state.Member{AwaySince: now.Add(-d).UnixMilli()} }
 	for name, tt := range map[string]struct {
 		row  *state.Member
-		node client.Node
+		node apitype.Node
 		want bool
 	}{
-		"a replica that is gone": {away(25 * time.Hour), client.Node{Role: "replica", State: "gone"}, true},
-		"since this morning":     {away(4 * time.Hour), client.Node{Role: "replica", State: "gone"}, false},
-		"it votes":               {away(25 * time.Hour), client.Node{Role: "voter", State: "gone"}, false},
-		"it is back":             {away(25 * time.Hour), client.Node{Role: "replica", State: "alive"}, false},
-		"never away":             {&state.Member{}, client.Node{Role: "replica", State: "gone"}, false},
-		"unknown":                {nil, client.Node{Role: "none", State: "gone"}, false},
+		"a replica that is gone": {away(25 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, true},
+		"since this morning":     {away(4 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, false},
+		"it votes":               {away(25 * time.Hour), apitype.Node{Role: "voter", State: "gone"}, false},
+		"it is back":             {away(25 * time.Hour), apitype.Node{Role: "replica", State: "alive"}, false},
+		"never away":             {&state.Member{}, apitype.Node{Role: "replica", State: "gone"}, false},
+		"unknown":                {nil, apitype.Node{Role: "none", State: "gone"}, false},
 	} {
 		if got := past(tt.row, tt.node, now); got != tt.want {
 			t.Errorf("%s: %v", name, got)

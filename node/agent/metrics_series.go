@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/pyexec"
 )
@@ -74,7 +74,7 @@ func (s *series) define(key string, d pyexec.MetricDefinition) {
 	if d.Throttle != nil && *d.Throttle > 0 {
 		one.window = time.Duration(float64(time.Second) / *d.Throttle)
 	}
-	text, err := json.Marshal(client.MetricDefinition{Group: d.Group, GroupUnits: d.GroupUnits, GroupLower: d.GroupLower, GroupUpper: d.GroupUpper,
+	text, err := json.Marshal(apitype.MetricDefinition{Group: d.Group, GroupUnits: d.GroupUnits, GroupLower: d.GroupLower, GroupUpper: d.GroupUpper,
 		Scale: d.Scale, Units: d.Units, Progress: d.Progress, Lower: d.Lower, Upper: d.Upper}) // as the run document has it
 	if err == nil { // always: strings and numbers
 		s.keep(journal.Metric{Key: key, Definition: text})

@@ -9,6 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/api/openid"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -62,7 +63,7 @@ func (s *Server) allow(r *http.Request, needs permission) (*http.Request, error)
 		return r, nil
 	}
 	if needs == permSuper && !s.super(s.bearer(r)) {
-		return nil, &Error{Code: scheduler.CodeForbidden, Message: "only the super token allows this",
+		return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "only the super token allows this",
 			Hint: "send it as Authorization: Bearer TOKEN; a node knows it by --super-token-hash"}
 	}
 	by, err := s.authenticate(r)
@@ -90,7 +91,7 @@ func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err erro
 	case text == "" && r.Header.Get("Authorization") == "" && open:
 		return scheduler.Unlimited("anonymous"), nil
 	case text == "":
-		return by, &Error{Code: scheduler.CodeUnauthorized, Message: "this mesh needs a token", Hint: "log in with 'coflux login', or set COFLUX_TOKEN; programs send it as Authorization: Bearer TOKEN. Administrators make tokens with 'coflux tokens create', and the first one on a node, with 'coflux-node admin-token'"}
+		return by, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this mesh needs a token", Hint: "log in with 'coflux login', or set COFLUX_TOKEN; programs send it as Authorization: Bearer TOKEN. Administrators make tokens with 'coflux tokens create', and the first one on a node, with 'coflux-node admin-token'"}
 	case s.super(text):
 		return scheduler.Unlimited("the super token"), nil
 	case openid.Is(text):
@@ -99,7 +100,7 @@ func (s *Server) authenticate(r *http.Request) (by scheduler.Principal, err erro
 	text, visitor, _ := strings.Cut(text, visitorMark)
 	token, err := trust.ParseToken(trust.APIPrefix, text)
 	if err != nil {
-		return by, &Error{Code: scheduler.CodeUnauthorized, Message: "the token cannot be used: " + err.Error(), Hint: "copy it again as a whole"}
+		return by, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "the token cannot be used: " + err.Error(), Hint: "copy it again as a whole"}
 	}
 	if s.Signed != nil && s.Signed(token) {
 		by = scheduler.Unlimited("the administrator of a node")

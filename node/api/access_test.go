@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -239,13 +239,13 @@ func TestTokensOverHTTP(t *testing.T) {
 	if rep := ask(s, "POST", "/api/repair_step", result, as(made.Token)...); rep.Code != 403 || !strings.Contains(rep.Body.String(), "Python object") {
 		t.Errorf("an object as the result of a repair: %s", rep.Body)
 	}
-	list := decodeReply[map[string]client.Token](t, ask(s, "GET", "/topics/tokens", "", as(root)...))
+	list := decodeReply[map[string]apitype.Token](t, ask(s, "GET", "/topics/tokens", "", as(root)...))
 	ci := list[made.TokenID]
 	if len(list) != 2 || *ci.Name != "ci" || ci.Role != "submit" || !slices.Equal(ci.Workspaces, []string{"default"}) || *ci.ExpiresAt != 4000000000 || ci.CreatedBy.ExternalID != rootID {
 		t.Errorf("%+v", list)
 	}
 	team, _ := m.token(scheduler.RoleAdmin, 0, "default")
-	if list := decodeReply[map[string]client.Token](t, ask(s, "GET", "/topics/tokens", "", as(team)...)); len(list) != 2 || list[rootID].ID != "" {
+	if list := decodeReply[map[string]apitype.Token](t, ask(s, "GET", "/topics/tokens", "", as(team)...)); len(list) != 2 || list[rootID].ID != "" {
 		t.Errorf("an administrator of one workspace sees %+v", list)
 	}
 	if strings.Contains(fmt.Sprint(ask(s, "GET", "/topics/tokens", "", as(root)...).Body), parsed.Hash()) {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -22,13 +22,13 @@ func (s *Server) alerts(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	docs := []client.Alert{}
+	docs := []apitype.Alert{}
 	for a := range reading.View.Alerts() {
 		if a.Workspace != id && (a.Workspace != "" || !PrincipalOf(r.Context()).SeesAll("")) {
 			continue
 		}
-		docs = append(docs, client.Alert{WorkspaceID: client.OrNil(a.Workspace), Name: a.Name, Workflow: client.OrNil(a.Workflow), On: a.On, After: timeOrNil(a.After),
-			To: s.shownAddress(a), CreatedAt: a.CreatedAt, SentAt: timeOrNil(a.SentAt), Trouble: client.OrNil(a.Trouble)})
+		docs = append(docs, apitype.Alert{WorkspaceID: apitype.OrNil(a.Workspace), Name: a.Name, Workflow: apitype.OrNil(a.Workflow), On: a.On, After: timeOrNil(a.After),
+			To: s.shownAddress(a), CreatedAt: a.CreatedAt, SentAt: timeOrNil(a.SentAt), Trouble: apitype.OrNil(a.Trouble)})
 	}
 	writeJSON(w, http.StatusOK, docs)
 	return nil
@@ -135,7 +135,7 @@ func (s *Server) testAlert(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	var doc client.Tested
+	var doc apitype.Tested
 	if answer.Notice != "" && timeout > 0 { // leaders of earlier builds do not name the notice
 		doc = s.awaitNotice(r, answer.Notice, time.Duration(timeout)*time.Millisecond)
 	}
@@ -145,7 +145,7 @@ func (s *Server) testAlert(w http.ResponseWriter, r *http.Request) error {
 }
 
 // awaitNotice waits for the first attempt to deliver a notice. It gives no error, after which a client would have another test sent.
-func (s *Server) awaitNotice(r *http.Request, id string, timeout time.Duration) (doc client.Tested) {
+func (s *Server) awaitNotice(r *http.Request, id string, timeout time.Duration) (doc apitype.Tested) {
 	ctx, done, err := s.lasting(r)
 	if err != nil {
 		return doc
@@ -165,9 +165,9 @@ func (s *Server) awaitNotice(r *http.Request, id string, timeout time.Duration) 
 		case n.Trouble != "":
 			doc.Trouble = &n.Trouble
 		case v.Paused():
-			doc.Trouble = client.OrNil("no notices are sent before 'coflux resume', because the mesh was restored or recovered")
+			doc.Trouble = apitype.OrNil("no notices are sent before 'coflux resume', because the mesh was restored or recovered")
 		}
-		return doc != client.Tested{}, nil
+		return doc != apitype.Tested{}, nil
 	})
 	return doc
 }

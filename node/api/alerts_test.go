@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -13,7 +13,7 @@ func TestAlerts(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
 	s, w := m.server(nil)
-	m.register(w, "m", map[string]client.Definition{"t": {}})
+	m.register(w, "m", map[string]apitype.Definition{"t": {}})
 	create := func(fields string) string {
 		return `{"name":"ops","on":["failed"],"to":"https://hooks.slack.com/services/secret"` + fields + `}`
 	}

@@ -2,21 +2,21 @@ package api
 
 import (
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // summaryOf is a run as lists show it, live or archived.
-func summaryOf(p archive.Run) client.RunSummary {
-	return client.RunSummary{RunID: p.Run, Parent: p.Parent, Module: p.Module, Target: p.Target, CreatedAt: p.CreatedAt, CompletedAt: timeOrNil(p.CompletedAt),
+func summaryOf(p archive.Run) apitype.RunSummary {
+	return apitype.RunSummary{RunID: p.Run, Parent: p.Parent, Module: p.Module, Target: p.Target, CreatedAt: p.CreatedAt, CompletedAt: timeOrNil(p.CompletedAt),
 		Status: statusOf(p.Outcome), Steps: p.Steps, Arguments: p.Arguments, Error: p.Error, Call: p.Call, RerunAt: p.RerunAt, By: p.By, Schedule: p.Schedule, Labels: p.Labels, WaitedMs: p.Waited}
 }
 
 // noRun says that a run is not to be seen from a workspace.
 func noRun(v *state.View, workspace, id string) error {
 	if p := scheduler.VisiblePack(v, workspace, id); p != nil && p.Lost(id) {
-		return &Error{Code: scheduler.CodeNotFound, Message: "the record of run " + id + " was removed",
+		return &apitype.Error{Code: scheduler.CodeNotFound, Message: "the record of run " + id + " was removed",
 			Hint: "finished runs are kept for as long as the settings of retention say"}
 	}
 	return notFound("run", id)

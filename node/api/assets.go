@@ -7,15 +7,15 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 )
 
 // assetReference names an asset in a value, or among what an execution looked at.
 type assetReference struct {
-	Type    string              `json:"type"`
-	AssetID string              `json:"assetId"`
-	Asset   client.AssetSummary `json:"asset"`
+	Type    string               `json:"type"`
+	AssetID string               `json:"assetId"`
+	Asset   apitype.AssetSummary `json:"asset"`
 }
 
 // logAsset names an asset in a log line.
@@ -29,14 +29,14 @@ type logAsset struct {
 
 // newAssetReference names an asset; what the reference says of it is shown where the asset is not known.
 func newAssetReference(v *state.View, ref state.Reference) assetReference {
-	doc := assetReference{state.KindAsset, ref.ID, client.AssetSummary{Name: client.OrNil(ref.Name), TotalCount: ref.Count, TotalSize: ref.Size}}
+	doc := assetReference{state.KindAsset, ref.ID, apitype.AssetSummary{Name: apitype.OrNil(ref.Name), TotalCount: ref.Count, TotalSize: ref.Size}}
 	a := v.Asset(ref.ID)
 	if a == nil {
 		return doc
 	}
-	doc.Asset = client.AssetSummary{Name: client.OrNil(a.Name), TotalCount: a.Count, TotalSize: a.Size}
+	doc.Asset = apitype.AssetSummary{Name: apitype.OrNil(a.Name), TotalCount: a.Count, TotalSize: a.Size}
 	if e := a.Entry; e != nil {
-		doc.Asset.Entry = &client.AssetEntry{Path: e.Path, BlobKey: e.BlobKey, Size: e.Size, Metadata: metadataOf(e.Metadata)}
+		doc.Asset.Entry = &apitype.AssetEntry{Path: e.Path, BlobKey: e.BlobKey, Size: e.Size, Metadata: metadataOf(e.Metadata)}
 	}
 	return doc
 }
@@ -49,8 +49,8 @@ func metadataOf(text []byte) json.RawMessage {
 }
 
 // assetsOf are those that an execution has made.
-func assetsOf(v *state.View, e state.ExecutionID) map[string]client.AssetSummary {
-	docs := map[string]client.AssetSummary{}
+func assetsOf(v *state.View, e state.ExecutionID) map[string]apitype.AssetSummary {
+	docs := map[string]apitype.AssetSummary{}
 	for p := range v.PersistedBy(e) {
 		docs[p.Asset] = newAssetReference(v, state.Reference{ID: p.Asset}).Asset
 	}
@@ -79,7 +79,7 @@ func (s *Server) asset(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func (s *Server) assetFiles(ctx context.Context, key string) (doc client.Asset, err error) {
+func (s *Server) assetFiles(ctx context.Context, key string) (doc apitype.Asset, err error) {
 	content, _, err := s.Blobs.Open(ctx, key)
 	if err != nil {
 		return doc, err
@@ -90,12 +90,12 @@ func (s *Server) assetFiles(ctx context.Context, key string) (doc client.Asset, 
 		return doc, err
 	}
 	list, err := asset.Decode(text)
-	doc.Name, doc.Entries = list.Name, make(map[string]client.AssetFile, len(list.Entries))
+	doc.Name, doc.Entries = list.Name, make(map[string]apitype.AssetFile, len(list.Entries))
 	for path, e := range list.Entries {
 		if e.Metadata == nil {
 			e.Metadata = map[string]any{}
 		}
-		doc.Entries[path] = client.AssetFile{BlobKey: e.BlobKey, Size: e.Size, Metadata: e.Metadata}
+		doc.Entries[path] = apitype.AssetFile{BlobKey: e.BlobKey, Size: e.Size, Metadata: e.Metadata}
 	}
 	return doc, err
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/audit"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -27,7 +27,7 @@ var audited = map[string]bool{"GET /api/worker": true, "GET /api/backup": true, 
 
 // denials are the codes of refusals that are noted for all requests: the client was not entitled to ask.
 var denials = map[string]bool{
-	scheduler.CodeUnauthorized: true, scheduler.CodeForbidden: true, CodeMisdirected: true, CodeForbiddenOrigin: true,
+	scheduler.CodeUnauthorized: true, scheduler.CodeForbidden: true, apitype.CodeMisdirected: true, apitype.CodeForbiddenOrigin: true,
 }
 
 // subjects are the fields of bodies that say what a request is about.
@@ -153,9 +153,9 @@ func (s *Server) auditLog(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	entries, missing := s.Nodes.AuditLog(r.Context(), audit.Query{Since: since, Who: r.URL.Query().Get("who"), Limit: int(limit)})
-	doc := client.Audit{Entries: []client.AuditEntry{}, Missing: append([]string{}, missing...)}
+	doc := apitype.Audit{Entries: []apitype.AuditEntry{}, Missing: append([]string{}, missing...)}
 	for _, e := range entries {
-		doc.Entries = append(doc.Entries, client.AuditEntry(e))
+		doc.Entries = append(doc.Entries, apitype.AuditEntry(e))
 	}
 	writeJSON(w, http.StatusOK, doc)
 	return nil

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/api/audit"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -94,7 +94,7 @@ func TestAudit(t *testing.T) {
 	}
 
 	text := ask(leader, "GET", "/api/audit?limit=3&since=1", "", "Authorization", "Bearer "+admin).Body.String()
-	var doc client.Audit
+	var doc apitype.Audit
 	if err := json.Unmarshal([]byte(text), &doc); err != nil || len(doc.Entries) != 3 || doc.Missing == nil {
 		t.Errorf("%v: %s", err, text)
 	}

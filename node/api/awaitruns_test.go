@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/google/go-cmp/cmp"
 )
@@ -68,7 +68,7 @@ func TestArgumentsFromPython(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
 	s, w := m.server(nil)
-	m.register(w, "m", map[string]client.Definition{"t": {Parameters: []client.Parameter{{Name: "a"}, {Name: "b"}, {Name: "c"}}}})
+	m.register(w, "m", map[string]apitype.Definition{"t": {Parameters: []apitype.Parameter{{Name: "a"}, {Name: "b"}, {Name: "c"}}}})
 	content := []byte("content")
 	key := blob.KeyOf(content)
 	m.blobs.content[key] = content

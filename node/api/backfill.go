@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -28,11 +28,11 @@ func (s *Server) bindEach(ctx context.Context, b *body, q *scheduler.PutSchedule
 	if err != nil {
 		return err
 	}
-	var f client.Definition
+	var f apitype.Definition
 	if row := reading.View.Workflow(q.Workspace, q.Plan.Module, q.Plan.Target); row == nil || json.Unmarshal(row.Definition, &f) != nil {
 		return s.noWorkflow(reading.View, q.Workspace, q.Plan.Module, q.Plan.Target)
 	}
-	each := &state.Each{Name: in.Argument, AtMost: in.AtMost, Index: slices.IndexFunc(f.Parameters, func(p client.Parameter) bool { return p.Name == in.Argument })}
+	each := &state.Each{Name: in.Argument, AtMost: in.AtMost, Index: slices.IndexFunc(f.Parameters, func(p apitype.Parameter) bool { return p.Name == in.Argument })}
 	for _, value := range slices.Backward(in.Values) {
 		value = bytes.TrimSpace(value)
 		if value[0] == '{' || value[0] == '[' {

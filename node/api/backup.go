@@ -3,20 +3,13 @@ package api
 import (
 	"net/http"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
-// BackupQuery says what a backup may leave out.
-type BackupQuery struct {
-	// Base is the id of an earlier backup, BaseName what its file is called.
-	Base, BaseName string
-	// Without is the key of a blob that lists the keys of blobs that Base has, 32 bytes each; "" = nothing is left out.
-	Without string
-}
-
 func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
 	values := r.URL.Query()
-	q := BackupQuery{Base: values.Get("base"), BaseName: values.Get("baseName"), Without: values.Get("without")}
+	q := apitype.BackupQuery{Base: values.Get("base"), BaseName: values.Get("baseName"), Without: values.Get("without")}
 	if q.Without != "" && blob.CheckKey(q.Without) != nil {
 		return invalid("without", "invalid", "parameter without is the key of a blob")
 	}

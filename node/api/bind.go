@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/value/schema"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -24,7 +24,7 @@ func (s *Server) bind(ctx context.Context, sub *submission) ([]argument, error) 
 		if err != nil {
 			return nil, err
 		}
-		var f client.Definition
+		var f apitype.Definition
 		row := reading.View.Workflow(sub.Workspace, sub.Module, sub.Target)
 		known := row != nil && json.Unmarshal(row.Definition, &f) == nil
 		if !known && sub.named == nil {
@@ -45,15 +45,15 @@ func (s *Server) bind(ctx context.Context, sub *submission) ([]argument, error) 
 }
 
 // applyLimits makes the limits in annotations refuse arguments. They do so only at the desk and for webhooks.
-func applyLimits(parameters []client.Parameter) {
+func applyLimits(parameters []apitype.Parameter) {
 	for i := range parameters {
 		parameters[i].Schema = schema.Limited(parameters[i].Schema)
 	}
 }
 
-func bindArguments(target string, parameters []client.Parameter, given []argument, named map[string]argument) ([]argument, error) {
+func bindArguments(target string, parameters []apitype.Parameter, given []argument, named map[string]argument) ([]argument, error) {
 	refuse := func(field, reason, message string) error {
-		return &Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "it is " + signature(target, parameters), Details: map[string]string{field: reason}}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "it is " + signature(target, parameters), Details: map[string]string{field: reason}}
 	}
 	if len(given) > len(parameters) {
 		return nil, refuse("arguments", "too_many", tooMany(target, len(parameters), len(given)))
@@ -143,7 +143,7 @@ func tooMany(target string, takes, given int) string {
 }
 
 // typedArgument is the argument that was typed on a command line for a parameter.
-func typedArgument(p client.Parameter, typed string) (argument, error) {
+func typedArgument(p apitype.Parameter, typed string) (argument, error) {
 	annotation := ""
 	if p.Annotation != nil {
 		annotation = *p.Annotation
@@ -159,7 +159,7 @@ func typedArgument(p client.Parameter, typed string) (argument, error) {
 var constants = map[string]string{"null": "None", "true": "True", "false": "False"}
 
 // signature shows a workflow as Python would.
-func signature(target string, parameters []client.Parameter) string {
+func signature(target string, parameters []apitype.Parameter) string {
 	var list []string
 	for _, p := range parameters {
 		text := p.Name

@@ -7,31 +7,31 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 func TestArgumentsAreBoundToParameters(t *testing.T) {
 	t.Parallel()
-	item, path := client.Parameter{Name: "item", Annotation: ptr("int")}, client.Parameter{Name: "path", Optional: true}
-	who, note := client.Parameter{Name: "who", Default: ptr(`{"a":1}`)}, client.Parameter{Name: "note", Default: ptr(`"x"`)}
+	item, path := apitype.Parameter{Name: "item", Annotation: ptr("int")}, apitype.Parameter{Name: "path", Optional: true}
+	who, note := apitype.Parameter{Name: "who", Default: ptr(`{"a":1}`)}, apitype.Parameter{Name: "note", Default: ptr(`"x"`)}
 	for _, c := range []struct {
-		parameters []client.Parameter
+		parameters []apitype.Parameter
 		given      string
 		named      string // name=JSON
 		want       string // or the beginning of the refusal
 	}{
-		{[]client.Parameter{item, who}, "7", "", "7"},
-		{[]client.Parameter{item, who}, "7", `who="Joe"`, `7 "Joe"`},
-		{[]client.Parameter{item, who}, "", "item=7", "7"},
-		{[]client.Parameter{item, who, note}, "7", "note=1", `7 {"type":"dict","items":["a",1]} 1`},
-		{[]client.Parameter{item, path}, "7", "", "7"},
-		{[]client.Parameter{item, path, note}, "7", "note=1", `7 {"type":"default"} 1`},
-		{[]client.Parameter{item, who}, "", "", "ship is missing the argument item"},
-		{[]client.Parameter{item, who}, "", "who=1", "ship is missing the argument item"},
-		{[]client.Parameter{who, item}, "", "", "ship is missing the argument item"}, // item is keyword-only
-		{[]client.Parameter{item}, "7 8", "", "ship takes one argument, and 2 were given"},
-		{[]client.Parameter{item, who}, "7", "whom=1", `ship has no parameter "whom"`},
-		{[]client.Parameter{item, who}, "7", "item=1", "the argument item of ship was given twice"},
+		{[]apitype.Parameter{item, who}, "7", "", "7"},
+		{[]apitype.Parameter{item, who}, "7", `who="Joe"`, `7 "Joe"`},
+		{[]apitype.Parameter{item, who}, "", "item=7", "7"},
+		{[]apitype.Parameter{item, who, note}, "7", "note=1", `7 {"type":"dict","items":["a",1]} 1`},
+		{[]apitype.Parameter{item, path}, "7", "", "7"},
+		{[]apitype.Parameter{item, path, note}, "7", "note=1", `7 {"type":"default"} 1`},
+		{[]apitype.Parameter{item, who}, "", "", "ship is missing the argument item"},
+		{[]apitype.Parameter{item, who}, "", "who=1", "ship is missing the argument item"},
+		{[]apitype.Parameter{who, item}, "", "", "ship is missing the argument item"}, // item is keyword-only
+		{[]apitype.Parameter{item}, "7 8", "", "ship takes one argument, and 2 were given"},
+		{[]apitype.Parameter{item, who}, "7", "whom=1", `ship has no parameter "whom"`},
+		{[]apitype.Parameter{item, who}, "7", "item=1", "the argument item of ship was given twice"},
 	} {
 		var given []argument
 		for _, text := range strings.Fields(c.given) {
@@ -47,7 +47,7 @@ func TestArgumentsAreBoundToParameters(t *testing.T) {
 			texts = append(texts, string(a.text))
 		}
 		got := strings.Join(texts, " ")
-		var refused *Error
+		var refused *apitype.Error
 		if errors.As(err, &refused) {
 			got = refused.Message
 		}
@@ -92,11 +92,11 @@ func TestArgumentsThatDoNotFitAreRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		parameters := []client.Parameter{{Name: "x", Schema: json.RawMessage(c.schema)}}
+		parameters := []apitype.Parameter{{Name: "x", Schema: json.RawMessage(c.schema)}}
 		_, placed := bindArguments("f", parameters, []argument{a}, nil)
 		_, byName := bindArguments("f", parameters, nil, map[string]argument{"x": a})
 		for _, err := range []error{placed, byName} {
-			var refused *Error
+			var refused *apitype.Error
 			got := ""
 			if errors.As(err, &refused) {
 				got = strings.TrimPrefix(strings.TrimPrefix(refused.Message, "the argument "), "x of f has to be ")
@@ -115,7 +115,7 @@ func TestNamedArgumentsAreSubmitted(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
 	s, w := m.server(nil)
-	m.register(w, "shop", map[string]client.Definition{"ship": {Parameters: []client.Parameter{{Name: "item"}, {Name: "who", Default: ptr("null")}}}})
+	m.register(w, "shop", map[string]apitype.Definition{"ship": {Parameters: []apitype.Parameter{{Name: "item"}, {Name: "who", Default: ptr("null")}}}})
 	body := map[string]any{"workspaceId": w, "module": "shop", "target": "ship", "arguments": [][]string{{"json", "7"}},
 		"namedArguments": map[string][]string{"who": {"json", `"Joe"`}}}
 	got := submit(t, s, body)
@@ -138,7 +138,7 @@ func TestTypedArgumentsAreSubmitted(t *testing.T) {
 	m := newMemory(t)
 	s, w := m.server(nil)
 	text := "str"
-	m.register(w, "shop", map[string]client.Definition{"ship": {Parameters: []client.Parameter{{Name: "item", Schema: json.RawMessage(`{"type":"integer"}`)}, {Name: "who", Annotation: &text}}}})
+	m.register(w, "shop", map[string]apitype.Definition{"ship": {Parameters: []apitype.Parameter{{Name: "item", Schema: json.RawMessage(`{"type":"integer"}`)}, {Name: "who", Annotation: &text}}}})
 	body := map[string]any{"workspace": m.store.View().Workspace(w).Name, "module": "shop", "target": "ship",
 		"arguments": [][]string{{"typed", "7"}}, "namedArguments": map[string][]string{"who": {"typed", "42"}}}
 	got := submit(t, s, body)
@@ -181,7 +181,7 @@ func TestDecimalsKeepTheirDigits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		bound, err := bindArguments("f", []client.Parameter{{Name: "x", Schema: json.RawMessage(c.schema)}}, []argument{a}, nil)
+		bound, err := bindArguments("f", []apitype.Parameter{{Name: "x", Schema: json.RawMessage(c.schema)}}, []argument{a}, nil)
 		if err != nil || string(bound[0].text) != c.want {
 			t.Errorf("%s for %s: %+v %v", c.given, c.schema, bound, err)
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/holidays"
 )
@@ -29,7 +29,7 @@ func (s *Server) calendars(w http.ResponseWriter, r *http.Request) error {
 	if year != 0 {
 		from = time.Date(int(year), time.January, 1, 0, 0, 0, 0, time.UTC)
 	}
-	doc := map[string]client.Calendar{}
+	doc := map[string]apitype.Calendar{}
 	for c := range reading.View.Calendars() {
 		doc[c.Name] = newCalendarDoc(c, from)
 	}
@@ -38,8 +38,8 @@ func (s *Server) calendars(w http.ResponseWriter, r *http.Request) error {
 }
 
 // newCalendarDoc describes a calendar with the days of the year that begins at from.
-func newCalendarDoc(c *state.Calendar, from time.Time) client.Calendar {
-	doc := client.Calendar{Country: c.Country, Weekend: []string{}, Files: []string{}, Days: []client.CalendarDay{}, ChangedAt: c.At, ChangedBy: c.By}
+func newCalendarDoc(c *state.Calendar, from time.Time) apitype.Calendar {
+	doc := apitype.Calendar{Country: c.Country, Weekend: []string{}, Files: []string{}, Days: []apitype.CalendarDay{}, ChangedAt: c.At, ChangedBy: c.By}
 	for _, i := range c.Imports {
 		doc.Files = append(doc.Files, i.File)
 	}
@@ -58,7 +58,7 @@ func newCalendarDoc(c *state.Calendar, from time.Time) client.Calendar {
 	}
 	for day := from; day.Before(from.AddDate(1, 0, 0)); day = day.AddDate(0, 0, 1) {
 		if found, special := days.Day(day); special {
-			doc.Days = append(doc.Days, client.CalendarDay{Date: day.Format(time.DateOnly), Name: found.Name, Working: found.Working, From: found.From})
+			doc.Days = append(doc.Days, apitype.CalendarDay{Date: day.Format(time.DateOnly), Name: found.Name, Working: found.Working, From: found.From})
 		}
 	}
 	return doc
@@ -71,8 +71,8 @@ func (s *Server) setCalendar(w http.ResponseWriter, r *http.Request) error {
 	}
 	q := &scheduler.SetCalendar{RequestID: b.requestID(), Name: b.required("name", plainText, maxName)}
 	var weekend []string
-	var days []client.CalendarDay
-	var file *client.CalendarImport
+	var days []apitype.CalendarDay
+	var file *apitype.CalendarImport
 	b.into("country", &q.Country)
 	b.into("weekend", &weekend)
 	b.into("forget", &q.Forget)
@@ -92,7 +92,7 @@ func (s *Server) setCalendar(w http.ResponseWriter, r *http.Request) error {
 	return s.changeCalendar(w, r, b, q, &q.RequestID)
 }
 
-func calendarDays(given []client.CalendarDay) (days []state.CalendarDay) {
+func calendarDays(given []apitype.CalendarDay) (days []state.CalendarDay) {
 	for _, day := range given {
 		days = append(days, state.CalendarDay{Date: day.Date, Name: day.Name, Working: day.Working})
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 func TestRequiredFieldsAreChecked(t *testing.T) {
@@ -28,7 +28,7 @@ func TestRequiredFieldsAreChecked(t *testing.T) {
 		!strings.Contains(reply, `"upgrade_needed"`) || !strings.Contains(reply, `does not support color"`) {
 		t.Errorf("a future field: %d %s, changed: %v", status, reply, changed)
 	}
-	if status, reply, changed := submit("9.9; requires=priority"); status != 409 || changed || !strings.Contains(reply, CodeVersionMismatch) {
+	if status, reply, changed := submit("9.9; requires=priority"); status != 409 || changed || !strings.Contains(reply, apitype.CodeVersionMismatch) {
 		t.Errorf("another version: %d %s", status, reply)
 	}
 }
@@ -40,7 +40,7 @@ func TestForwardingToOlderNode(t *testing.T) {
 	s, w := leader.server(nil)
 	follower := newMemory(t)
 	follower.behind = true
-	follower.nodes.doc.Nodes = []client.Node{{ID: "n1", Name: "alpha", Role: "voter"}, {ID: "n2", Name: "beta", Role: "leader"}}
+	follower.nodes.doc.Nodes = []apitype.Node{{ID: "n1", Name: "alpha", Role: "voter"}, {ID: "n2", Name: "beta", Role: "leader"}}
 	follower.nodes.older = http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) { // as 4ed3e10
 		switch version := r.Header.Get("X-API-Version"); {
 		case version != "" && version != APIVersion:

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -25,13 +25,13 @@ func (s *Server) concurrency(w http.ResponseWriter, r *http.Request) error {
 // maxWaitingShown is how many waiting executions are counted.
 const maxWaitingShown = 10_000
 
-func newLimitsDoc(v *state.View, workspace string) map[string]*client.Limit {
-	doc, limits := map[string]*client.Limit{}, scheduler.NewLimits(v, v.Time())
-	of := func(name string) *client.Limit {
+func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
+	doc, limits := map[string]*apitype.Limit{}, scheduler.NewLimits(v, v.Time())
+	of := func(name string) *apitype.Limit {
 		if doc[name] == nil {
-			doc[name] = &client.Limit{Declared: []client.DeclaredLimit{}, Running: []client.RunningLimit{}}
+			doc[name] = &apitype.Limit{Declared: []apitype.DeclaredLimit{}, Running: []apitype.RunningLimit{}}
 			bound := limits.Bound(workspace, name)
-			doc[name].Limit, doc[name].Rate = limitOrNil(bound.Most), client.OrNil(scheduler.RateText(bound.Rate))
+			doc[name].Limit, doc[name].Rate = limitOrNil(bound.Most), apitype.OrNil(scheduler.RateText(bound.Rate))
 		}
 		return doc[name]
 	}
@@ -39,15 +39,15 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*client.Limit {
 		for _, l := range declared {
 			if c.Workspace == workspace {
 				d := of(l.Name)
-				one := client.DeclaredLimit{Module: c.Module, Target: c.Target, Limit: limitOrNil(scheduler.MostOf(l)), Rate: client.OrNil(scheduler.RateText(l.Rate))}
-				if !slices.ContainsFunc(d.Declared, func(other client.DeclaredLimit) bool { return reflect.DeepEqual(one, other) }) { // by another version
+				one := apitype.DeclaredLimit{Module: c.Module, Target: c.Target, Limit: limitOrNil(scheduler.MostOf(l)), Rate: apitype.OrNil(scheduler.RateText(l.Rate))}
+				if !slices.ContainsFunc(d.Declared, func(other apitype.DeclaredLimit) bool { return reflect.DeepEqual(one, other) }) { // by another version
 					d.Declared = append(d.Declared, one)
 				}
 			}
 		}
 	}
 	for l := range v.Limits(workspace) {
-		of(l.Name).Set = &client.SetLimit{Limit: limitOrNil(scheduler.SetMost(l)), Rate: client.OrNil(scheduler.RateText(l.Rate)), SetAt: l.SetAt, SetBy: client.OrNil(l.SetBy)}
+		of(l.Name).Set = &apitype.SetLimit{Limit: limitOrNil(scheduler.SetMost(l)), Rate: apitype.OrNil(scheduler.RateText(l.Rate)), SetAt: l.SetAt, SetBy: apitype.OrNil(l.SetBy)}
 	}
 	for h := range v.Holds() {
 		id, _ := state.ParseExecutionID(h.Execution)
@@ -57,12 +57,12 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*client.Limit {
 		}
 		for _, name := range h.Limits() {
 			d := of(name)
-			d.Running = append(d.Running, client.RunningLimit{ExecutionID: h.Execution, Module: e.Module, Target: e.Target, AssignedAt: e.AssignedAt})
+			d.Running = append(d.Running, apitype.RunningLimit{ExecutionID: h.Execution, Module: e.Module, Target: e.Target, AssignedAt: e.AssignedAt})
 		}
 	}
 	countWaiting(v, workspace, limits, of)
 	for _, d := range doc {
-		slices.SortFunc(d.Declared, func(a, b client.DeclaredLimit) int {
+		slices.SortFunc(d.Declared, func(a, b apitype.DeclaredLimit) int {
 			return cmp.Or(compareLimits(a.Limit, b.Limit), cmp.Compare(a.Module, b.Module), cmp.Compare(a.Target, b.Target))
 		})
 	}
@@ -90,7 +90,7 @@ func compareLimits(a, b *int) int {
 }
 
 // countWaiting counts the queued executions that need each name.
-func countWaiting(v *state.View, workspace string, limits *scheduler.Limits, of func(string) *client.Limit) {
+func countWaiting(v *state.View, workspace string, limits *scheduler.Limits, of func(string) *apitype.Limit) {
 	left := maxWaitingShown
 	for c := range v.Classes() {
 		if c.Workspace != workspace || len(limits.Targets()[c.Untagged()]) == 0 {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/telemetry/costs"
 )
@@ -38,7 +38,7 @@ func (s *Server) costsFile(w http.ResponseWriter, r *http.Request) error {
 }
 
 // addUp adds up the runs that a request selects, in so many rows unless it gives a limit.
-func (s *Server) addUp(w http.ResponseWriter, r *http.Request, rows int64) (doc client.Costs, err error) {
+func (s *Server) addUp(w http.ResponseWriter, r *http.Request, rows int64) (doc apitype.Costs, err error) {
 	filter, err := parseRunFilter(r)
 	if err != nil {
 		return doc, err
@@ -99,10 +99,10 @@ func withCosts(v *state.View, run *state.Run) *archive.Run {
 		Person: archive.PersonOf(v, run), Brief: archive.Brief{Labels: run.Labels}}
 }
 
-func usageOf(e *state.Execution) *client.Usage {
+func usageOf(e *state.Execution) *apitype.Usage {
 	u := e.Used
 	if u == nil {
 		return nil
 	}
-	return &client.Usage{CPUMs: float64(u.CPU) / 1000, ReadBytes: u.Read, WrittenBytes: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryOf: u.Of, OutOfMemory: u.Starved}
+	return &apitype.Usage{CPUMs: float64(u.CPU) / 1000, ReadBytes: u.Read, WrittenBytes: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryOf: u.Of, OutOfMemory: u.Starved}
 }

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // decimalTitle is the title that the Python package gives to the schema of a Decimal.
 const decimalTitle = "a decimal number"
 
 // keepDigits puts quotes around the numbers that become a Decimal. Python reads other numbers as float, which has 15 digits for sure.
-func keepDigits(p client.Parameter, a argument) (argument, error) {
+func keepDigits(p apitype.Parameter, a argument) (argument, error) {
 	var s accepted
 	if a.given == nil || !strings.Contains(string(p.Schema), decimalTitle) || json.Unmarshal(p.Schema, &s) != nil {
 		return a, nil

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/value/schema"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -20,7 +20,7 @@ const (
 )
 
 // Registration is a workflow as the scheduler registers it. Equal workflows give equal bytes.
-func Registration(name string, d client.Definition) (w scheduler.WorkflowDefinition, err error) {
+func Registration(name string, d apitype.Definition) (w scheduler.WorkflowDefinition, err error) {
 	d.Parameters, d.WaitFor, d.Requires = orEmpty(d.Parameters), orEmpty(d.WaitFor), tags(d.Requires)
 	text, err := encodeJSON(d)
 	if err != nil {
@@ -47,13 +47,13 @@ func Registration(name string, d client.Definition) (w scheduler.WorkflowDefinit
 
 // givenDefinition is a definition as clients write it.
 type givenDefinition struct {
-	client.Definition
+	apitype.Definition
 	Delay    *int64               `json:"delay"`
 	Requires map[string]tagValues `json:"requires"`
 }
 
 // readDefinition reads a definition that a client gives, and says in a sentence what is wrong with it.
-func readDefinition(raw json.RawMessage) (d client.Definition, err error) {
+func readDefinition(raw json.RawMessage) (d apitype.Definition, err error) {
 	var g givenDefinition
 	if err := json.Unmarshal(raw, &g); err != nil || bytes.Equal(raw, []byte("null")) {
 		return d, errors.New("its definition is not an object with the fields of a workflow, of their kinds")
@@ -65,17 +65,17 @@ func readDefinition(raw json.RawMessage) (d client.Definition, err error) {
 	for name, values := range g.Requires {
 		d.Requires[name] = values
 	}
-	if d.Limits != nil && *d.Limits == (client.Limits{}) {
+	if d.Limits != nil && *d.Limits == (apitype.Limits{}) {
 		d.Limits = nil
 	}
 	if d.Instruction != nil {
-		d.Instruction = client.OrNil(*d.Instruction)
+		d.Instruction = apitype.OrNil(*d.Instruction)
 	}
 	return d, errors.Join(checkDefinition(d), scheduler.CheckTags(d.Requires))
 }
 
 // checkDefinition says in a sentence what is wrond.
-func checkDefinition(d client.Definition) error {
+func checkDefinition(d apitype.Definition) error {
 	switch {
 	case len(d.Parameters) > maxParameters:
 		return fmt.Errorf("it has %d parameters, more than the %d that are possible", len(d.Parameters), maxParameters)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -19,26 +19,15 @@ import (
 type Modules interface {
 	// TryCode imports code on this node before it is deployed in a workspace, and gives the size of its bundle and what its modules have. Until
 	// release is called, it stays imported. If other nodes run the workspace's code, the error names one of them.
-	TryCode(ctx context.Context, workspace *state.Workspace, code Code) (modules []scheduler.ModuleManifest, size int64, release func(), err error)
+	TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error)
 	// CodeHosts are the live nodes that serve what is deployed in a workspace, with what keeps them from serving some code.
-	CodeHosts(workspace *state.Workspace, code string) []CodeHost
+	CodeHosts(workspace *state.Workspace, code string) []apitype.DeploymentHost
 	// Missing says what the nodes know of a workflow that is not registered.
-	Missing(v *state.View, flow state.Class) Missing
+	Missing(v *state.View, flow state.Class) apitype.MissingWorkflow
 	// Changed has this node import the files of a module if they have changed, which a submission waits for. It says whether newer code serves now, or
 	// why older code does.
 	Changed(ctx context.Context, v *state.View, workspace, module string) (now bool, why string)
 }
-
-// Code is what nodes import of a deployment.
-type Code struct {
-	Deployment, Bundle string
-	Imports            []string
-	// Environment as in state.DeployedVersion.
-	Environment []byte
-}
-
-// CodeHost is a node that serves what is deployed. Trouble is why it cannot import the code that was asked for, "" for nothing known.
-type CodeHost struct{ ID, Name, Trouble string }
 
 func (s *Server) deployments(w http.ResponseWriter, r *http.Request) error {
 	workspace := r.PathValue("workspace")
@@ -46,7 +35,7 @@ func (s *Server) deployments(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	doc := map[string]client.Deployment{}
+	doc := map[string]apitype.Deployment{}
 	uses := reading.View.CodeInUse(workspace)
 	for d := range reading.View.Deployments(workspace) {
 		doc[d.Name] = newDeploymentDoc(reading.View, d, uses, s.Modules.CodeHosts(reading.View.Workspace(workspace), d.Current().Code))
@@ -55,12 +44,12 @@ func (s *Server) deployments(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, hosts []CodeHost) client.Deployment {
+func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, hosts []apitype.DeploymentHost) apitype.Deployment {
 	now := d.Current()
-	doc := client.Deployment{Version: now.Number, Modules: orEmpty(d.Serves), TakenOver: len(d.Serves) < len(now.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
+	doc := apitype.Deployment{Version: now.Number, Modules: orEmpty(d.Serves), TakenOver: len(d.Serves) < len(now.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
 	for _, version := range slices.Backward(d.Versions) {
-		entry := client.DeploymentVersion{Version: version.Number, Bundle: version.BlobKey, Size: version.Size, Modules: version.Modules,
-			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: client.OrNil(version.By), Executions: uses[version.Code], Repair: version.Repair}
+		entry := apitype.DeploymentVersion{Version: version.Number, Bundle: version.BlobKey, Size: version.Size, Modules: version.Modules,
+			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: apitype.OrNil(version.By), Executions: uses[version.Code], Repair: version.Repair}
 		if version.Environment != nil {
 			entry.Environment = version.Environment
 		}
@@ -141,7 +130,7 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request) error {
 	}
 	version := before(d, q.From)
 	if version == nil {
-		refusal := &Error{Code: scheduler.CodeNotFound, Message: "no older version of " + q.Name + " is kept"}
+		refusal := &apitype.Error{Code: scheduler.CodeNotFound, Message: "no older version of " + q.Name + " is kept"}
 		if q.From != 0 {
 			refusal.Message = "version " + decimal(q.From) + " of " + q.Name + " is not kept, or is the current one"
 		}
@@ -191,7 +180,7 @@ func (s *Server) introduce(w http.ResponseWriter, r *http.Request, b *body, q *s
 		return err
 	}
 	defer done()
-	modules, size, release, err := s.Modules.TryCode(ctx, reading.View.Workspace(q.Workspace), Code{q.Name, q.BlobKey, q.Imports, q.Environment})
+	modules, size, release, err := s.Modules.TryCode(ctx, reading.View.Workspace(q.Workspace), apitype.DeploymentCode{Deployment: q.Name, Bundle: q.BlobKey, Imports: q.Imports, Environment: q.Environment})
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(decideTime + replyTime)) // also for an error, which would be lost
 	if err != nil {
 		return err
@@ -205,6 +194,6 @@ func (s *Server) introduce(w http.ResponseWriter, r *http.Request, b *body, q *s
 	if err := s.settled(r.Context(), w); err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, client.Deployed{Name: q.Name, Version: answer.Version})
+	writeJSON(w, http.StatusOK, apitype.Deployed{Name: q.Name, Version: answer.Version})
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/google/go-cmp/cmp"
 )
@@ -33,7 +33,7 @@ func TestDeployAndGoBack(t *testing.T) {
 	checkRefusal(t, ask(s, "POST", "/api/rollback", `{"workspaceId":"`+w+`","name":"other"}`), 404, "not_found", nil)
 
 	m.openSession("S1", "n1", "alpha", state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: m.store.View().CodeFor(w, "m")})
-	read := func() (doc map[string]client.Deployment) {
+	read := func() (doc map[string]apitype.Deployment) {
 		t.Helper()
 		if err := json.Unmarshal(ask(s, "GET", "/topics/workspaces/"+w+"/deployments", "").Body.Bytes(), &doc); err != nil {
 			t.Fatal(err)
@@ -96,32 +96,34 @@ func TestTheRefusalOfASlowImportArrives(t *testing.T) {
 
 // fakeModules find a workflow in each module that is deployed.
 type fakeModules struct {
-	missing map[string]Missing // by module
-	other   string             // the node that has to try the next code
-	older   string             // why older code runs
+	missing map[string]apitype.MissingWorkflow // by module
+	other   string                             // the node that has to try the next code
+	older   string                             // why older code runs
 }
 
 // TryCode finds a workflow for each module, in whatever bundle. The module broken cannot be imported.
-func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c Code) (modules []scheduler.ModuleManifest, size int64, release func(), err error) {
+func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error) {
 	if other := m.other; other != "" {
 		m.other = ""
-		return nil, 0, nil, &Error{Code: CodeImportFailed, Message: "it is not served here", Ask: other}
+		return nil, 0, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "it is not served here", Ask: other}
 	}
 	for _, name := range c.Imports {
 		if name == "broken" {
-			return nil, 0, nil, &Error{Code: CodeImportFailed, Message: "it is broken"}
+			return nil, 0, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "it is broken"}
 		}
 		modules = append(modules, scheduler.ModuleManifest{Module: name, Workflows: []scheduler.WorkflowDefinition{{Name: "flow", Definition: []byte("{}")}}})
 	}
 	return modules, 7, func() {}, nil
 }
 
-func (m *fakeModules) CodeHosts(*state.Workspace, string) []CodeHost {
-	return []CodeHost{{ID: "n1", Name: "alpha"}, {ID: "n2", Name: "beta", Trouble: "no numpy"}}
+func (m *fakeModules) CodeHosts(*state.Workspace, string) []apitype.DeploymentHost {
+	return []apitype.DeploymentHost{{ID: "n1", Name: "alpha"}, {ID: "n2", Name: "beta", Trouble: "no numpy"}}
 }
 
 func (m *fakeModules) Changed(context.Context, *state.View, string, string) (bool, string) {
 	return false, m.older
 }
 
-func (m *fakeModules) Missing(_ *state.View, flow state.Class) Missing { return m.missing[flow.Module] }
+func (m *fakeModules) Missing(_ *state.View, flow state.Class) apitype.MissingWorkflow {
+	return m.missing[flow.Module]
+}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -27,14 +27,14 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	v := reading.View
-	doc := client.Desk{Workflows: []client.DeskWorkflow{}, Runs: []client.DeskRun{}}
+	doc := apitype.Desk{Workflows: []apitype.DeskWorkflow{}, Runs: []apitype.DeskRun{}}
 	if !sees.by.IsLink() {
 		doc.Who = sees.by.Label()
 	}
 	for in := range v.Workspaces(sees.project) {
 		for row := range v.Workflows(in.ID) {
 			if f, ok := sees.offers(v, in.ID, row.Module, row.Name); ok {
-				doc.Workflows = append(doc.Workflows, client.DeskWorkflow{WorkspaceID: in.ID, Workspace: in.Name, Module: row.Module, Target: row.Name,
+				doc.Workflows = append(doc.Workflows, apitype.DeskWorkflow{WorkspaceID: in.ID, Workspace: in.Name, Module: row.Module, Target: row.Name,
 					Help: f.Instruction, Parameters: orEmpty(f.Parameters)})
 			}
 		}
@@ -66,7 +66,7 @@ func forgotten(v *state.View, row *state.DeskRun) bool {
 }
 
 // offers gives the definition of a workflow, if the request may start it at the desk.
-func (c scope) offers(v *state.View, workspace, module, target string) (f client.Definition, ok bool) {
+func (c scope) offers(v *state.View, workspace, module, target string) (f apitype.Definition, ok bool) {
 	row := v.Workflow(workspace, module, target)
 	if _, err := c.workspace(v, workspace); err != nil || row == nil || json.Unmarshal(row.Definition, &f) != nil {
 		return f, false
@@ -111,12 +111,12 @@ func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, client.DeskStarted{RunID: answer.RunID})
+	writeJSON(w, http.StatusOK, apitype.DeskStarted{RunID: answer.RunID})
 	return nil
 }
 
 // offered gives the newest definition of the workflow that is to be started. One that is not shared with the caller does not exist.
-func (s *Server) offered(r *http.Request, q *scheduler.StartAtDesk) (f client.Definition, err error) {
+func (s *Server) offered(r *http.Request, q *scheduler.StartAtDesk) (f apitype.Definition, err error) {
 	sees, err := s.scope(r)
 	if err != nil {
 		return f, err
@@ -132,7 +132,7 @@ func (s *Server) offered(r *http.Request, q *scheduler.StartAtDesk) (f client.De
 	}
 	f, ok := sees.offers(reading.View, q.Workspace, q.Module, q.Target)
 	if !ok {
-		return f, &Error{Code: scheduler.CodeNotFound, Message: "there is no " + q.Target + " that you may start", Hint: "ask the person who gave you the address"}
+		return f, &apitype.Error{Code: scheduler.CodeNotFound, Message: "there is no " + q.Target + " that you may start", Hint: "ask the person who gave you the address"}
 	}
 	return f, nil
 }
@@ -150,7 +150,7 @@ func (s *Server) ownRun(w http.ResponseWriter, r *http.Request, id string) (*sta
 	v := reading.View
 	row := v.DeskRun(sees.by.Owner(), id)
 	if row == nil || forgotten(v, row) {
-		return nil, nil, &Error{Code: scheduler.CodeNotFound, Message: "this is not among the things that you have started here"}
+		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "this is not among the things that you have started here"}
 	}
 	_, err = sees.workspace(v, row.Workspace)
 	return v, row, err
@@ -198,7 +198,7 @@ func (s *Server) wishMail(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if _, err := MailServer(v, s.Secrets, row.Workspace); err != nil {
-		return &Error{Code: scheduler.CodeBadRequest, Message: "no mail can be sent from here", Hint: "tell the person who gave you the address: " + err.Error()}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "no mail can be sent from here", Hint: "tell the person who gave you the address: " + err.Error()}
 	}
 	q.To, q.Link = to.Address, s.deskLink(r, at, row)
 	if _, err := s.decideFor(w, r, q); err != nil {

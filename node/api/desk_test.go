@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -99,8 +99,8 @@ func TestEachSeesOnlyTheirOwnAtTheDesk(t *testing.T) {
 	m := newMemory(t)
 	open, w := m.server(nil)
 	s, late := twoNodes(m, open)
-	takes := []client.Parameter{{Name: "file", Schema: json.RawMessage(fileSchema)}}
-	m.register(w, "m", map[string]client.Definition{"report": {Parameters: takes, Share: []string{"office"}}, "payroll": {Parameters: takes, Share: []string{"boss"}}})
+	takes := []apitype.Parameter{{Name: "file", Schema: json.RawMessage(fileSchema)}}
+	m.register(w, "m", map[string]apitype.Definition{"report": {Parameters: takes, Share: []string{"office"}}, "payroll": {Parameters: takes, Share: []string{"boss"}}})
 	bearing := func(role string) []string {
 		token, _ := m.token(role, m.now()+time.Hour.Milliseconds(), "default")
 		return []string{"Authorization", "Bearer " + token}
@@ -128,13 +128,13 @@ func TestEachSeesOnlyTheirOwnAtTheDesk(t *testing.T) {
 	var runs, assets, keys []string
 	for i, as := range people {
 		content := fmt.Sprint("secret ", i)
-		file := decodeReply[client.File](t, ask(late, "PUT", path("/api/upload_file", "workspaceId", w, "name", "a.csv"), content, as...))
+		file := decodeReply[apitype.File](t, ask(late, "PUT", path("/api/upload_file", "workspaceId", w, "name", "a.csv"), content, as...))
 		checkRefusal(t, ask(s, "POST", path("/api/desk/start"), start("payroll", file.Asset), as...), 404, "not_found", nil)
-		run := decodeReply[client.DeskStarted](t, ask(late, "POST", path("/api/desk/start"), start("report", file.Asset), as...))
+		run := decodeReply[apitype.DeskStarted](t, ask(late, "POST", path("/api/desk/start"), start("report", file.Asset), as...))
 		runs, assets, keys = append(runs, run.RunID), append(assets, file.Asset), append(keys, blob.KeyOf([]byte(content)))
 	}
 	for i, as := range people {
-		desk := decodeReply[client.Desk](t, ask(s, "GET", path("/api/desk"), "", as...))
+		desk := decodeReply[apitype.Desk](t, ask(s, "GET", path("/api/desk"), "", as...))
 		if len(desk.Workflows) != 1 || desk.Workflows[0].Target != "report" || len(desk.Runs) != 1 || desk.Runs[0].RunID != runs[i] {
 			t.Errorf("person %d has %+v", i, desk)
 		}
@@ -232,7 +232,7 @@ func TestLimitsRefuseOnlyAtTheDeskAndForWebhooks(t *testing.T) {
 		{decimal, `"1"`, `"1e999999999"`, "at most 1000"},
 	} {
 		h := newHooked(t, "")
-		h.register(h.workspace, "shop", map[string]client.Definition{"order": {Parameters: []client.Parameter{{Name: "item", Schema: json.RawMessage(c.schema)}}}})
+		h.register(h.workspace, "shop", map[string]apitype.Definition{"order": {Parameters: []apitype.Parameter{{Name: "item", Schema: json.RawMessage(c.schema)}}}})
 		flow := `{"workspaceId":"` + h.workspace + `","module":"shop","target":"order",`
 		h.says(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.fits+`}}`), 200, "runId")
 		h.says(ask(h.s, "POST", "/api/desk/start", flow+`"values":{"item":`+c.beyond+`}}`), 400, c.says)
@@ -266,7 +266,7 @@ func TestTheDeskListsWhatItCanFor90Days(t *testing.T) {
 		lost.Run, lost.CreatedAt = "Rlost", lost.CreatedAt-1
 		m.putAtDesk(&lost)
 		s.Archive = brokenArchive{s.Archive, lost.Run}
-		listed := func() []client.DeskRun { return decodeReply[client.Desk](t, ask(s, "GET", "/api/desk", "")).Runs }
+		listed := func() []apitype.DeskRun { return decodeReply[apitype.Desk](t, ask(s, "GET", "/api/desk", "")).Runs }
 		if runs := listed(); len(runs) != 2 || runs[0].Status != "queued" || runs[1].Status != statusUnavailable {
 			t.Errorf("%+v", runs)
 		}
@@ -283,11 +283,11 @@ func TestPreviewsKeepTheirPolicyThroughANodeThatIsBehind(t *testing.T) {
 	m := newMemory(t)
 	open, w := m.server(nil)
 	s, late := twoNodes(m, open)
-	m.register(w, "m", map[string]client.Definition{"report": {Parameters: []client.Parameter{{Name: "file", Schema: json.RawMessage(fileSchema)}}}})
+	m.register(w, "m", map[string]apitype.Definition{"report": {Parameters: []apitype.Parameter{{Name: "file", Schema: json.RawMessage(fileSchema)}}}})
 	token, _ := m.token(scheduler.RoleSubmit, 0, "default")
 	as := []string{"Authorization", "Bearer " + token}
-	file := decodeReply[client.File](t, ask(s, "PUT", "/api/upload_file?name=a&workspaceId="+w, "content", as...))
-	run := decodeReply[client.DeskStarted](t, ask(s, "POST", "/api/desk/start", `{"workspaceId":"`+w+`","module":"m","target":"report","values":{"file":{"asset":"`+file.Asset+`"}}}`, as...))
+	file := decodeReply[apitype.File](t, ask(s, "PUT", "/api/upload_file?name=a&workspaceId="+w, "content", as...))
+	run := decodeReply[apitype.DeskStarted](t, ask(s, "POST", "/api/desk/start", `{"workspaceId":"`+w+`","module":"m","target":"report","values":{"file":{"asset":"`+file.Asset+`"}}}`, as...))
 	for how, want := range map[string]string{"": plainPolicy, "&page": reportPolicy, "&pdf": "frame-ancestors 'self'"} {
 		rep := ask(late, "GET", "/api/desk/file?runId="+run.RunID+"&key="+blob.KeyOf([]byte("content"))+how, "", as...)
 		if got := rep.Header().Values("Content-Security-Policy"); rep.Code != 200 || !slices.Equal(got, []string{want}) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -17,8 +17,8 @@ const visitorMark = "~"
 func linkCookie(token string) string { return "coflux-link-" + token }
 
 // onlyALink refuses a link that is used like another token.
-func onlyALink() *Error {
-	return &Error{Code: scheduler.CodeUnauthorized, Message: "this is a part of a link, and no token to log in with", Hint: "open the whole link in a browser"}
+func onlyALink() *apitype.Error {
+	return &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this is a part of a link, and no token to log in with", Hint: "open the whole link in a browser"}
 }
 
 // openLink makes a browser remember the token of a link, for the requests that name it with link=ID.
@@ -40,7 +40,7 @@ func (s *Server) openLink(w http.ResponseWriter, r *http.Request) error {
 	}
 	noteOf(r).by(by)
 	if !by.IsLink() {
-		return &Error{Code: scheduler.CodeBadRequest, Message: "this is not the token of a link", Hint: "make one with 'coflux links create'"}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this is not the token of a link", Hint: "make one with 'coflux links create'"}
 	}
 	remembered := cookie(s.Meshes()[0], visitor, int(3*sessionTime/time.Second))
 	remembered.Name = linkCookie(by.Token)
@@ -48,6 +48,6 @@ func (s *Server) openLink(w http.ResponseWriter, r *http.Request) error {
 		remembered.Value = old.Value
 	}
 	http.SetCookie(w, remembered)
-	writeJSON(w, http.StatusOK, client.OpenedLink{Link: by.Token})
+	writeJSON(w, http.StatusOK, apitype.OpenedLink{Link: by.Token})
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -27,8 +27,8 @@ const (
 )
 
 // newDeskRun says how a run stands, and gives its result if it has one.
-func newDeskRun(v *state.View, row *state.DeskRun) (client.DeskRun, *state.Result) {
-	doc := client.DeskRun{RunID: row.Run, WorkspaceID: row.Workspace, Module: row.Module, Target: row.Target, CreatedAt: row.CreatedAt, Status: statusGone}
+func newDeskRun(v *state.View, row *state.DeskRun) (apitype.DeskRun, *state.Result) {
+	doc := apitype.DeskRun{RunID: row.Run, WorkspaceID: row.Workspace, Module: row.Module, Target: row.Target, CreatedAt: row.CreatedAt, Status: statusGone}
 	run := v.Run(row.Run)
 	if run == nil {
 		return doc, nil
@@ -53,7 +53,7 @@ func explains(e *state.Error, module string) bool {
 
 // deskRunOf makes the document of the caller's run that a request names. Warnings cost a
 // search of the log, so they are optional.
-func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request, withWarnings bool) (doc client.DeskResult, err error) {
+func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request, withWarnings bool) (doc apitype.DeskResult, err error) {
 	id, err := query(r, "runId")
 	if err != nil {
 		return doc, err
@@ -74,7 +74,7 @@ func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request, withWarnings 
 	if withWarnings && (doc.Status == statusCompleted || doc.Status == statusFailed) {
 		doc.Warnings = s.deskWarnings(r.Context(), v, row)
 	}
-	doc.Given = []client.DeskValue{}
+	doc.Given = []apitype.DeskValue{}
 	if step := v.Step(state.StepID{Run: id, Number: 1}); step != nil {
 		for i := range min(len(step.Arguments), len(row.Parameters)) {
 			given, err := s.deskValue(r.Context(), v, &step.Arguments[i])
@@ -98,16 +98,16 @@ func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request, withWarnings 
 }
 
 // deskValue is a value with the files to which it refers. Nothing is said of other references.
-func (s *Server) deskValue(ctx context.Context, v *state.View, in *state.Value) (doc client.DeskValue, err error) {
-	doc = client.DeskValue{Data: rawJSON(in.Data), Key: in.BlobKey, Size: in.Size, References: []client.DeskFiles{}}
+func (s *Server) deskValue(ctx context.Context, v *state.View, in *state.Value) (doc apitype.DeskValue, err error) {
+	doc = apitype.DeskValue{Data: rawJSON(in.Data), Key: in.BlobKey, Size: in.Size, References: []apitype.DeskFiles{}}
 	for _, ref := range in.References {
-		files := client.DeskFiles{Files: []client.DeskFile{}}
+		files := apitype.DeskFiles{Files: []apitype.DeskFile{}}
 		switch a := v.Asset(ref.ID); {
 		case ref.Kind == "fragment" && ref.Format == "bytes":
-			files.Files = append(files.Files, client.DeskFile{Path: "result.bin", Key: ref.BlobKey, Size: ref.Size})
+			files.Files = append(files.Files, apitype.DeskFile{Path: "result.bin", Key: ref.BlobKey, Size: ref.Size})
 		case ref.Kind != state.KindAsset:
 		case a != nil && a.Entry != nil:
-			files.Files = append(files.Files, client.DeskFile{Path: a.Entry.Path, Key: a.Entry.BlobKey, Size: a.Entry.Size})
+			files.Files = append(files.Files, apitype.DeskFile{Path: a.Entry.Path, Key: a.Entry.BlobKey, Size: a.Entry.Size})
 		default:
 			list, err := s.assetFiles(ctx, ref.BlobKey)
 			if err != nil {
@@ -116,7 +116,7 @@ func (s *Server) deskValue(ctx context.Context, v *state.View, in *state.Value) 
 			paths := slices.Sorted(maps.Keys(list.Entries))
 			files.More = max(0, len(paths)-maxDeskFiles)
 			for _, p := range paths[:len(paths)-files.More] {
-				files.Files = append(files.Files, client.DeskFile{Path: p, Key: list.Entries[p].BlobKey, Size: list.Entries[p].Size})
+				files.Files = append(files.Files, apitype.DeskFile{Path: p, Key: list.Entries[p].BlobKey, Size: list.Entries[p].Size})
 			}
 		}
 		doc.References = append(doc.References, files)
@@ -148,7 +148,7 @@ func (s *Server) deskFile(w http.ResponseWriter, r *http.Request) error {
 			return s.sendBlob(w, r, key, nil)
 		}
 		for _, ref := range value.References {
-			if i := slices.IndexFunc(ref.Files, func(f client.DeskFile) bool { return f.Key == key }); i >= 0 {
+			if i := slices.IndexFunc(ref.Files, func(f apitype.DeskFile) bool { return f.Key == key }); i >= 0 {
 				return s.sendBlob(w, r, key, shownAs(r, path.Base(ref.Files[i].Path)))
 			}
 		}
@@ -166,7 +166,7 @@ func shownAs(r *http.Request, name string) http.Header {
 }
 
 // backToDesk leads a person who has opened the address of somebody's file to the desk, which asks for a login or explains the refusal. It tells whether it has.
-func backToDesk(w http.ResponseWriter, r *http.Request, e *Error) bool {
+func backToDesk(w http.ResponseWriter, r *http.Request, e *apitype.Error) bool {
 	if r.URL.Path != "/api/desk/file" || r.Header.Get("Sec-Fetch-Dest") != "document" || e.Code != scheduler.CodeUnauthorized && e.Code != scheduler.CodeNotFound {
 		return false
 	}

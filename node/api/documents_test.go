@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -100,14 +100,14 @@ func example(t testing.TB) (*memory, *Server, string, string) {
 			{Kind: "fragment", Format: "json", BlobKey: "cd", Size: 7, Metadata: []byte(`{"model":"m.M"}`)}, {Kind: "fragment", Format: "bytes", BlobKey: "ef"}}}})
 	m.submit(w, "shop.flows", "checkout")
 	m.submit(w, "other", "flow")
-	m.register(w, "shop.flows", map[string]client.Definition{"checkout": {
-		Parameters: []client.Parameter{{Name: "order"}, {Name: "note", Default: ptr(`"x"`), Annotation: ptr("str")}}, WaitFor: []int{0},
+	m.register(w, "shop.flows", map[string]apitype.Definition{"checkout": {
+		Parameters: []apitype.Parameter{{Name: "order"}, {Name: "note", Default: ptr(`"x"`), Annotation: ptr("str")}}, WaitFor: []int{0},
 		Delay: 5, Instruction: ptr("Checks <out>."), Requires: map[string][]string{"region": {"eu"}},
-		Cache: &client.Cache{Params: json.RawMessage("true"), MaxAge: ptr(int64(60000))}, Retries: &client.Retries{Limit: ptr(2), BackoffMin: 1, BackoffMax: 2},
+		Cache: &apitype.Cache{Params: json.RawMessage("true"), MaxAge: ptr(int64(60000))}, Retries: &apitype.Retries{Limit: ptr(2), BackoffMin: 1, BackoffMax: 2},
 	}, "plain": {}})
-	m.nodes.doc = client.Nodes{Leader: ptr("n1"), Quorum: true, Term: 4, Index: 17, Survives: 1, Standing: "survives the loss of any one node", Nodes: []client.Node{
+	m.nodes.doc = apitype.Nodes{Leader: ptr("n1"), Quorum: true, Term: 4, Index: 17, Survives: 1, Standing: "survives the loss of any one node", Nodes: []apitype.Node{
 		{ID: "n1", Name: "alpha", Address: "127.0.0.1:7946", HTTP: "127.0.0.1:7777", Peer: "127.0.0.1:7947", Role: "leader", State: "alive",
-			Version: "test", Python: "3.12.1", Platform: "x86_64 glibc 2.36", Slots: ptr(4), Used: ptr(1), Resources: map[string]client.ResourceUse{"gpu": {Has: 2, Used: 0.5}}, Self: true, Since: testStart, Project: "default", Workspace: "default", Provides: map[string][]string{"licence": {"true"}}, Modules: []client.NodeModule{{Name: "shop.flows", Targets: 3, Serving: true}}},
+			Version: "test", Python: "3.12.1", Platform: "x86_64 glibc 2.36", Slots: ptr(4), Used: ptr(1), Resources: map[string]apitype.ResourceUse{"gpu": {Has: 2, Used: 0.5}}, Self: true, Since: testStart, Project: "default", Workspace: "default", Provides: map[string][]string{"licence": {"true"}}, Modules: []apitype.NodeModule{{Name: "shop.flows", Targets: 3, Serving: true}}},
 		{ID: "n2", Name: "beta", Role: "none", State: "gone"},
 	}}
 	return m, s, w, a.RunID
@@ -156,7 +156,7 @@ func TestRunsNameTheFailedCall(t *testing.T) {
 	broken := state.Result{Type: state.ResultError, Error: &state.Error{Type: "builtins.ValueError", Message: "no store"}}
 	m.finish("s1", call.ExecutionID, broken)
 	m.finish("s1", root.ExecutionID, broken)
-	var page client.RunPage
+	var page apitype.RunPage
 	rep := ask(s, "GET", "/api/runs?workspaceId="+w, "")
 	if err := json.Unmarshal(rep.Body.Bytes(), &page); err != nil || len(page.Runs) != 1 || page.Runs[0].Error != "ValueError: no store" || page.Runs[0].Call != `read("b.csv")` {
 		t.Errorf("%s %v", rep.Body, err)
@@ -170,7 +170,7 @@ func TestRunsAreSearched(t *testing.T) {
 	submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{{"json", "4711"}}})
 	other := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{{"json", `"No Store"`}}})
 	rep := ask(s, "GET", "/api/runs?workspaceId="+w+"&search="+url.QueryEscape(`"no store" m/t`), "")
-	var page client.RunPage
+	var page apitype.RunPage
 	if err := json.Unmarshal(rep.Body.Bytes(), &page); err != nil || len(page.Runs) != 1 || page.Runs[0].RunID != other.RunID {
 		t.Errorf("%s %v", rep.Body, err)
 	}
@@ -188,7 +188,7 @@ func TestRunsArePaged(t *testing.T) {
 	cursor := ""
 	for range 5 {
 		rep := ask(s, "GET", "/api/runs?limit=3&workspaceId="+w+"&before="+cursor, "")
-		var page client.RunPage
+		var page apitype.RunPage
 		if err := json.Unmarshal(rep.Body.Bytes(), &page); err != nil || rep.Code != 200 {
 			t.Fatal(rep.Body)
 		}
@@ -213,7 +213,7 @@ func TestQueueIsBounded(t *testing.T) {
 		m.submit(w, "m", "t")
 	}
 	rep := ask(s, "GET", "/topics/workspaces/"+w+"/queue?limit=2", "")
-	var doc map[string]client.Queued
+	var doc map[string]apitype.Queued
 	if err := json.Unmarshal(rep.Body.Bytes(), &doc); err != nil || len(doc) != 2 || rep.Header().Get("Coflux-Left-Off") != "3" {
 		t.Errorf("%v %v %s", err, rep.Header(), rep.Body)
 	}
@@ -250,7 +250,7 @@ func TestQueueShowsOpenDependencies(t *testing.T) {
 	first, second := call(1), call(2)
 	m.must(&scheduler.AddDependency{Session: "s1", Execution: root, On: []string{first, second}})
 	m.finish("s1", first, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
-	var doc map[string]client.Queued
+	var doc map[string]apitype.Queued
 	rep := ask(s, "GET", "/topics/workspaces/"+w+"/queue", "")
 	if err := json.Unmarshal(rep.Body.Bytes(), &doc); err != nil {
 		t.Fatal(rep.Body)

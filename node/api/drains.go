@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -31,11 +31,11 @@ func (s *Server) drainNode(w http.ResponseWriter, r *http.Request) error {
 const namedRuns = 5
 
 // Drains describes what is drained, by name.
-func Drains(v *state.View) map[string]client.Drain {
-	all, why := map[string]client.Drain{}, scheduler.NewWhy(v)
+func Drains(v *state.View) map[string]apitype.Drain {
+	all, why := map[string]apitype.Drain{}, scheduler.NewWhy(v)
 	for row := range v.Drains() {
 		busy := why.Busy(row.Name)
-		d := client.Drain{At: row.At, By: row.By, Busy: len(busy)}
+		d := apitype.Drain{At: row.At, By: row.By, Busy: len(busy)}
 		for _, e := range busy {
 			if len(d.Runs) < namedRuns && !slices.Contains(d.Runs, e.Run) {
 				d.Runs = append(d.Runs, e.Run)

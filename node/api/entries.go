@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -57,7 +58,7 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query
 	defer cancel()
 	page, err := from.Query(ctx, q)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return &Error{Code: CodeTimeout, Message: fmt.Sprintf("the search took longer than %s, so the node gave it up", searchTime),
+		return &apitype.Error{Code: apitype.CodeTimeout, Message: fmt.Sprintf("the search took longer than %s, so the node gave it up", searchTime),
 			Hint: "search for less: one execution, a higher level, a later start, or a simpler pattern"}
 	}
 	if err != nil {
@@ -154,7 +155,7 @@ func waitSignal(ctx context.Context, signal <-chan struct{}) {
 const maxOrigin = 64
 
 func notKept(err error) error {
-	return &Error{Code: scheduler.CodeUnavailable, Message: "the entries cannot be kept now: " + err.Error(), Hint: "send them again"}
+	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the entries cannot be kept now: " + err.Error(), Hint: "send them again"}
 }
 
 // checkEntries refuses entries of what is no execution of a run of the caller's project, and fills in what was left out.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
@@ -67,15 +67,15 @@ func (m *memory) serve(c Config) *Server {
 	c.Project, c.StoreValue, c.ReadsStream = "default", m.storeValue, m.readsStream
 	c.Looks = func() (Looks, error) { return emptyLooks{}, nil }
 	c.ReplaceSecret = func(context.Context) (string, error) { return "cflx_new", nil }
-	c.Trace = func(id string) []client.TraceEvent {
-		return []client.TraceEvent{{ExecutionID: id, Stage: "submit_received", Node: "alpha", At: 1}}
+	c.Trace = func(id string) []apitype.TraceEvent {
+		return []apitype.TraceEvent{{ExecutionID: id, Stage: "submit_received", Node: "alpha", At: 1}}
 	}
 	c.AttachWorker = func(ctx context.Context, project string, conn *websocket.Conn) { // sends the project, and ends with the first message
 		defer conn.CloseNow()
 		_ = conn.Write(ctx, websocket.MessageText, []byte(project))
 		_, _, _ = conn.Read(ctx)
 	}
-	c.Backup = func(_ context.Context, w io.Writer, q BackupQuery) error {
+	c.Backup = func(_ context.Context, w io.Writer, q apitype.BackupQuery) error {
 		if q.Base == "none" {
 			return fmt.Errorf("%w: %s", blob.ErrNotFound, q.Without)
 		}
@@ -110,7 +110,7 @@ func (m *memory) Decide(_ context.Context, r scheduler.Request) (scheduler.Reply
 	defer m.mu.Unlock()
 	switch {
 	case m.noQuorum:
-		return scheduler.Reply{}, NoQuorum()
+		return scheduler.Reply{}, apitype.NoQuorum()
 	case m.busy:
 		return scheduler.Reply{}, fmt.Errorf("ask the leader: %w", &scheduler.Error{Code: scheduler.CodeOverloaded, Message: "too many requests wait to be decided"})
 	}
@@ -135,7 +135,7 @@ func (m *memory) Read(ctx context.Context, stale bool) (Reading, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.noQuorum && !stale {
-		return Reading{}, NoQuorum()
+		return Reading{}, apitype.NoQuorum()
 	}
 	if m.behind && !stale {
 		return Reading{}, Behind(nil)
@@ -163,7 +163,7 @@ func (m *memory) readsStream(stream string, item int64) (func(), error) {
 }
 
 // register makes workflows of a module known.
-func (m *memory) register(workspace, module string, flows map[string]client.Definition) {
+func (m *memory) register(workspace, module string, flows map[string]apitype.Definition) {
 	m.t.Helper()
 	manifest := scheduler.ModuleManifest{Module: module}
 	for name, f := range flows {

@@ -13,9 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 const fieldRefusalsFile = "testdata/field-refusals.txt"
@@ -122,9 +121,9 @@ func recordFieldRefusals(t *testing.T, to route) string {
 // name that the generated requests use as a map key.
 func fieldRefusalsFixture(t *testing.T) (*memory, *Server, things) {
 	m, s, all := furnished(t, "shop")
-	m.register(all["workspaceId"].(string), all["module"].(string), map[string]client.Definition{
+	m.register(all["workspaceId"].(string), all["module"].(string), map[string]apitype.Definition{
 		all["target"].(string): {
-			Parameters: []client.Parameter{{Name: "x", Optional: true}},
+			Parameters: []apitype.Parameter{{Name: "x", Optional: true}},
 			Trigger:    json.RawMessage(`{"kind":"function","what":["shop"],"every":1000}`),
 		},
 	})

@@ -14,7 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -34,7 +34,7 @@ func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 		return invalid("name", "invalid", fmt.Sprintf("the name of a file has 1 to %d bytes, and no slash or control character: rename %s", maxFileName, quoted(name)))
 	}
 	if r.ContentLength > maxBlob {
-		return &Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("%s is larger than %d GiB, which is the most that a file may have", name, maxBlob>>30)}
+		return &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("%s is larger than %d GiB, which is the most that a file may have", name, maxBlob>>30)}
 	}
 	control := http.NewResponseController(w)
 	key, size, err := s.Blobs.Put(r.Context(), &movingReader{http.MaxBytesReader(w, r.Body, maxBlob), control})
@@ -60,12 +60,12 @@ func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, client.File{Asset: answer.Asset.ID})
+	writeJSON(w, http.StatusOK, apitype.File{Asset: answer.Asset.ID})
 	return nil
 }
 
 // withFiles makes references of the files in the argument of a parameter that takes some.
-func withFiles(p client.Parameter, a argument) (argument, error) {
+func withFiles(p apitype.Parameter, a argument) (argument, error) {
 	if a.given == nil || !p.TakesFiles() {
 		return a, nil
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -17,18 +17,18 @@ func TestAnUploadIsAnArgument(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
 	s, w := m.server(nil)
-	m.register(w, "m", map[string]client.Definition{"f": {Parameters: []client.Parameter{{Name: "files", Schema: json.RawMessage(`{"type":"array","items":` + fileSchema + `}`)}}}})
+	m.register(w, "m", map[string]apitype.Definition{"f": {Parameters: []apitype.Parameter{{Name: "files", Schema: json.RawMessage(`{"type":"array","items":` + fileSchema + `}`)}}}})
 	path := "/api/upload_file?workspaceId=" + w + "&name="
 	for _, name := range []string{"", "..", "a/b", "a\nb", "\xff", strings.Repeat("n", maxFileName+1)} {
 		checkRefusal(t, ask(s, "PUT", path+url.QueryEscape(name), "x"), 400, "bad_request", map[string]any{"name": "invalid"})
 	}
-	file := decodeReply[client.File](t, ask(s, "PUT", path+url.QueryEscape("Umsätze 2026.csv"), "a;b"))
+	file := decodeReply[apitype.File](t, ask(s, "PUT", path+url.QueryEscape("Umsätze 2026.csv"), "a;b"))
 	m.must(&scheduler.ForgetAssets{Assets: []string{file.Asset}, Before: m.now() + scheduler.UploadWindow/2})
 	if a := m.store.View().Asset(file.Asset); a == nil || a.Entry.Path != "Umsätze 2026.csv" || a.Size != 3 {
 		t.Fatalf("the upload is %+v", a)
 	}
 	body := `{"workspaceId":"` + w + `","module":"m","target":"f","arguments":[["json","[{\"asset\":\"` + file.Asset + `\"}]"]]}`
-	run := decodeReply[client.Submitted](t, ask(s, "POST", "/api/submit_workflow", body))
+	run := decodeReply[apitype.Submitted](t, ask(s, "POST", "/api/submit_workflow", body))
 	given := m.store.View().Step(state.StepID{Run: run.RunID, Number: 1}).Arguments[0]
 	if string(given.Data) != `[{"type":"ref","index":0}]` || len(given.References) != 1 || given.References[0].ID != file.Asset {
 		t.Errorf("the argument is %s with %+v", given.Data, given.References)

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) error {
@@ -36,7 +36,7 @@ func (s *Server) discover(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, client.Discovery{Version: fullVersion, APIVersion: APIVersion, Node: s.Version,
+	writeJSON(w, http.StatusOK, apitype.Discovery{Version: fullVersion, APIVersion: APIVersion, Node: s.Version,
 		Who: sees.by.String(), Role: sees.by.Role, Access: map[string][]string{"workspaces": sees.by.Workspaces}})
 	return nil
 }

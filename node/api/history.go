@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -23,12 +23,12 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func newHistoryDoc(v *state.View, sees scope) *client.History {
-	keep := func(workspace string) client.Keep {
-		return client.Keep{KeepMs: v.ScopedSetting(state.SettingKeepAge, workspace, "", archive.DefaultKeepAge), KeepRuns: v.ScopedSetting(state.SettingKeepRuns, workspace, "", archive.DefaultKeepRuns),
+func newHistoryDoc(v *state.View, sees scope) *apitype.History {
+	keep := func(workspace string) apitype.Keep {
+		return apitype.Keep{KeepMs: v.ScopedSetting(state.SettingKeepAge, workspace, "", archive.DefaultKeepAge), KeepRuns: v.ScopedSetting(state.SettingKeepRuns, workspace, "", archive.DefaultKeepRuns),
 			KeepBytes: v.ScopedSetting(state.SettingKeepBytes, workspace, "", archive.DefaultKeepBytes)}
 	}
-	doc := &client.History{ArchiveAfterMs: v.Setting(state.SettingArchiveAfter, 0), Keep: keep(""), Workspaces: map[string]*client.WorkspaceRecord{}}
+	doc := &apitype.History{ArchiveAfterMs: v.Setting(state.SettingArchiveAfter, 0), Keep: keep(""), Workspaces: map[string]*apitype.WorkspaceRecord{}}
 	for range v.OldestKept() {
 		doc.Values++
 	}
@@ -36,7 +36,7 @@ func newHistoryDoc(v *state.View, sees scope) *client.History {
 		if !sees.by.Sees(w.Project, w.Name) {
 			continue
 		}
-		rec := &client.WorkspaceRecord{Name: w.Name, Keep: keep(w.ID), Workflows: map[string]*client.WorkflowKeep{}}
+		rec := &apitype.WorkspaceRecord{Name: w.Name, Keep: keep(w.ID), Workflows: map[string]*apitype.WorkflowKeep{}}
 		for p := range v.PacksOf(w.ID) {
 			rec.Removed += len(p.Gone())
 			if p.Runs == "" {
@@ -52,7 +52,7 @@ func newHistoryDoc(v *state.View, sees scope) *client.History {
 			for set := range v.SettingsOf(prefix) {
 				workflow := set.Name[len(prefix):]
 				if rec.Workflows[workflow] == nil {
-					rec.Workflows[workflow] = &client.WorkflowKeep{}
+					rec.Workflows[workflow] = &apitype.WorkflowKeep{}
 				}
 				if value := set.Value; name == state.SettingKeepAge {
 					rec.Workflows[workflow].KeepMs = &value

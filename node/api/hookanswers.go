@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/value/render"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -39,7 +39,7 @@ type acceptedCall struct {
 
 // answerCall answers a request that was accepted. The run exists, so only its own failure is an error: after any other, the sender might start a second one.
 func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, answer acceptedCall) error {
-	doc, status := calledDoc{RunID: client.OrNil(answer.RunID), Repeated: answer.Repeated, Challenge: answer.challenge}, http.StatusAccepted
+	doc, status := calledDoc{RunID: apitype.OrNil(answer.RunID), Repeated: answer.Repeated, Challenge: answer.challenge}, http.StatusAccepted
 	var v *state.View
 	var result *state.Result
 	if answer.RunID == "" {
@@ -63,7 +63,7 @@ func (s *Server) answerCall(w http.ResponseWriter, r *http.Request, h *state.Web
 		if result.Error != nil {
 			why = strings.TrimPrefix(result.Error.Type, "builtins.") + ": " + preview.FirstLine(result.Error.Message)
 		}
-		return &Error{Code: CodeRunFailed, Message: "the run ended without a result: " + why, Hint: doc.Warning,
+		return &apitype.Error{Code: apitype.CodeRunFailed, Message: "the run ended without a result: " + why, Hint: doc.Warning,
 			Details: map[string]string{"runId": answer.RunID, "status": statusOf(result.Type.String())}}
 	}
 	switch sender := senderOf(h.Terms); {
@@ -167,7 +167,7 @@ func (s *Server) plainJSON(ctx context.Context, v *state.View, value *state.Valu
 		}
 		return io.ReadAll(content)
 	}
-	var shown client.Value // as clients read it
+	var shown apitype.Value // as clients read it
 	text, err := encodeJSON(newValueDoc(v, value))
 	if err == nil {
 		err = json.Unmarshal(text, &shown)

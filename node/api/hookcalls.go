@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/api/webhook"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/value/render"
 	"github.com/coflux-mesh/coflux/node/value/schema"
@@ -34,7 +34,7 @@ func (s *Server) findWebhook(r *http.Request) (*state.View, *state.Webhook, erro
 	}
 	h := reading.View.WebhookAt(r.PathValue("webhook"))
 	if h == nil {
-		return nil, nil, &Error{Code: scheduler.CodeNotFound, Message: "there is no webhook at this address", Hint: "'coflux webhooks list' shows the addresses"}
+		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "there is no webhook at this address", Hint: "'coflux webhooks list' shows the addresses"}
 	}
 	noteOf(r).about("workspaceId", h.Workspace)
 	noteOf(r).about("name", h.Name)
@@ -50,7 +50,7 @@ func (s *Server) checkWebhook(w http.ResponseWriter, r *http.Request) error {
 	_, h, err := s.findWebhook(r)
 	if err != nil || senderOf(h.Terms) == (webhook.Sender{}) || len(query) > 0 || r.ContentLength != 0 || r.Header.Get("Authorization") != "" {
 		w.Header().Set("Allow", http.MethodPost)
-		return &Error{Code: CodeMethod, Message: "a GET request cannot start a run", Hint: "set the sender's method to POST"}
+		return &apitype.Error{Code: apitype.CodeMethod, Message: "a GET request cannot start a run", Hint: "set the sender's method to POST"}
 	}
 	writeJSON(w, http.StatusOK, calledDoc{Warning: "no run was started: that takes a POST request"})
 	return nil
@@ -84,7 +84,7 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	if after, ok := e.Details.(map[string]string); ok && after["retryAfter"] != "" {
 		w.Header().Set("Retry-After", after["retryAfter"])
 	}
-	undecided := isForOthers(err) || e.Code == CodeNoQuorum // which is no refusal
+	undecided := isForOthers(err) || e.Code == apitype.CodeNoQuorum // which is no refusal
 	if note := (&scheduler.NoteRefusal{Webhook: h.ID, Why: preview.Middle(e.Message, maxRefusal), Proven: proven}); !undecided && note.IsNews(h, now) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTime)
 		defer cancel()
@@ -106,7 +106,7 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 	}
 	delivery, err := senderOf(h.Terms).Identify(r.Header, data)
 	if err != nil {
-		return acceptedCall{}, &Error{Code: scheduler.CodeBadRequest, Message: err.Error(), Hint: "'coflux webhooks update --id' says where the delivery id is"}
+		return acceptedCall{}, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error(), Hint: "'coflux webhooks update --id' says where the delivery id is"}
 	}
 	q := &scheduler.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery.ID, Ping: delivery.Ping, Module: h.Terms.Module, Target: h.Terms.Target}
 	// A delivery that is about to be forgotten gets its arguments, in case it is new to the leader.
@@ -131,14 +131,14 @@ func bodyOfCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, from i
 		_ = control.SetWriteDeadline(time.Now().Add(replyTime))
 		switch {
 		case errors.As(err, new(*http.MaxBytesError)):
-			return nil, &Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("the body has more than the %d bytes that the webhook takes", h.Terms.MaxSize),
+			return nil, &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("the body has more than the %d bytes that the webhook takes", h.Terms.MaxSize),
 				Hint: "send less, or raise the limit with 'coflux webhooks update --max-size'"}
 		case errors.Is(err, errManyUnproven):
 			w.Header().Set("Connection", "close")
-			return nil, &Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "send the request again in a second, or to another node"}
+			return nil, &apitype.Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "send the request again in a second, or to another node"}
 		case err != nil:
 			w.Header().Set("Connection", "close")
-			return nil, &Error{Code: scheduler.CodeBadRequest, Message: "the body did not arrive"}
+			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body did not arrive"}
 		}
 		_ = control.SetReadDeadline(time.Time{})
 		r.Body = io.NopCloser(bytes.NewReader(data)) // for passOn
@@ -152,14 +152,14 @@ func (s *Server) prove(r *http.Request, h *state.Webhook, body func() ([]byte, e
 	if err != nil {
 		return lockedWebhook()
 	}
-	if err = senderOf(h.Terms).Authenticate(r, secret, time.Now(), body); err == nil || errors.As(err, new(*Error)) {
+	if err = senderOf(h.Terms).Authenticate(r, secret, time.Now(), body); err == nil || errors.As(err, new(*apitype.Error)) {
 		return err
 	}
 	hint := "give the sender the secret of the webhook; 'coflux webhooks renew' makes a new one"
 	if senderOf(h.Terms).MakesSecret() {
 		hint = "check the clocks, and give the webhook the sender's signing secret with 'coflux webhooks renew --secret-file'"
 	}
-	return &Error{Code: scheduler.CodeUnauthorized, Message: err.Error(), Hint: hint}
+	return &apitype.Error{Code: scheduler.CodeUnauthorized, Message: err.Error(), Hint: hint}
 }
 
 // hookArguments makes the arguments of a run, which are checked like those of any submission.
@@ -174,7 +174,7 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
 	arguments, err := s.bind(ctx, sub)
-	if e, ok := errors.AsType[*Error](err); ok && e.Code == scheduler.CodeBadRequest && h.Terms.Body == "" && strings.Contains(e.Message, " has no parameter ") {
+	if e, ok := errors.AsType[*apitype.Error](err); ok && e.Code == scheduler.CodeBadRequest && h.Terms.Body == "" && strings.Contains(e.Message, " has no parameter ") {
 		e.Hint += "; with 'coflux webhooks update --body PARAMETER', one parameter gets the whole body"
 	}
 	if err != nil {
@@ -184,7 +184,7 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 	defer cancel()
 	for _, a := range arguments {
 		if len(a.beside.References) > 0 {
-			return nil, &Error{Code: scheduler.CodeForbidden, Message: "the sender of a webhook cannot name files of the mesh", Hint: "submit the workflow with a token"}
+			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the sender of a webhook cannot name files of the mesh", Hint: "submit the workflow with a token"}
 		}
 		value, err := s.store(ctx, a)
 		if err != nil {
@@ -196,12 +196,12 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 }
 
 // parametersOf gives those of a webhook's workflow by name, none if it is not registered.
-func parametersOf(v *state.View, h *state.Webhook) map[string]client.Parameter {
-	var f client.Definition
+func parametersOf(v *state.View, h *state.Webhook) map[string]apitype.Parameter {
+	var f apitype.Definition
 	if row := v.Workflow(h.Workspace, h.Terms.Module, h.Terms.Target); row != nil {
 		_ = json.Unmarshal(row.Definition, &f) // bind says what is wrong with the workflow
 	}
-	all := map[string]client.Parameter{}
+	all := map[string]apitype.Parameter{}
 	for _, p := range f.Parameters {
 		all[p.Name] = p
 	}
@@ -209,7 +209,7 @@ func parametersOf(v *state.View, h *state.Webhook) map[string]client.Parameter {
 }
 
 // formArgument is the argument for a field of a form. A form has a list as one field for each item, so a list of one item looks like any other field.
-func formArgument(p client.Parameter, values []string) (argument, error) {
+func formArgument(p apitype.Parameter, values []string) (argument, error) {
 	var takes struct {
 		Type  any
 		Items json.RawMessage
@@ -233,10 +233,10 @@ func formArgument(p client.Parameter, values []string) (argument, error) {
 }
 
 // namedArguments gives the parameters what a request has for them.
-func namedArguments(t state.WebhookTerms, parameters map[string]client.Parameter, header http.Header, data []byte) (map[string]argument, error) {
+func namedArguments(t state.WebhookTerms, parameters map[string]apitype.Parameter, header http.Header, data []byte) (map[string]argument, error) {
 	body, err := senderOf(t).Parse(header, data)
 	if err != nil {
-		return nil, &Error{Code: scheduler.CodeBadRequest, Message: err.Error()}
+		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error()}
 	}
 	var fields map[string]json.RawMessage
 	switch {
@@ -244,13 +244,13 @@ func namedArguments(t state.WebhookTerms, parameters map[string]client.Parameter
 	case t.Body != "":
 		fields, body.Form = map[string]json.RawMessage{t.Body: body.JSON}, nil
 	case json.Unmarshal(body.JSON, &fields) != nil:
-		return nil, &Error{Code: scheduler.CodeBadRequest, Message: "the body is neither a JSON object nor a form, so it names no arguments",
+		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body is neither a JSON object nor a form, so it names no arguments",
 			Hint: "with 'coflux webhooks update --body PARAMETER', one parameter gets the whole body"}
 	}
 	named := map[string]argument{}
 	for name, text := range fields {
 		if _, taken := t.Headers[name]; taken {
-			return nil, &Error{Code: scheduler.CodeBadRequest, Message: "the body has a field " + quoted(name) + ", but that argument comes from a header"}
+			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body has a field " + quoted(name) + ", but that argument comes from a header"}
 		}
 		if body.Form != nil {
 			named[name], err = formArgument(parameters[name], body.Form[name])
@@ -258,7 +258,7 @@ func namedArguments(t state.WebhookTerms, parameters map[string]client.Parameter
 			named[name], err = wrap(text)
 		}
 		if err != nil {
-			return nil, &Error{Code: scheduler.CodeBadRequest, Message: "the body is " + err.Error()}
+			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body is " + err.Error()}
 		}
 	}
 	for parameter, name := range t.Headers {

@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/value/schema"
@@ -43,16 +43,16 @@ const maxFiles = 5
 
 // inputDoc is one input.
 type inputDoc struct {
-	Key          *string               `json:"key"`
-	Template     string                `json:"template"` // Markdown, with {name} for a placeholder
-	Placeholders map[string]*valueDoc  `json:"placeholders"`
-	Schema       *string               `json:"schema"` // JSON Schema as JSON text
-	Initial      json.RawMessage       `json:"initial"`
-	Title        *string               `json:"title"`
-	Actions      []string              `json:"actions"` // labels: respond, dismiss
-	Requires     map[string][]string   `json:"requires"`
-	CreatedAt    int64                 `json:"createdAt"`
-	Response     *client.InputResponse `json:"response"`
+	Key          *string                `json:"key"`
+	Template     string                 `json:"template"` // Markdown, with {name} for a placeholder
+	Placeholders map[string]*valueDoc   `json:"placeholders"`
+	Schema       *string                `json:"schema"` // JSON Schema as JSON text
+	Initial      json.RawMessage        `json:"initial"`
+	Title        *string                `json:"title"`
+	Actions      []string               `json:"actions"` // labels: respond, dismiss
+	Requires     map[string][]string    `json:"requires"`
+	CreatedAt    int64                  `json:"createdAt"`
+	Response     *apitype.InputResponse `json:"response"`
 	// Active says that an execution which is not over waits for it; only in topics.
 	Active *bool `json:"active,omitempty"`
 	// Files are the latest assets of the run, the newest first, for those who have to decide; only in topics, and while the input is open.
@@ -74,15 +74,15 @@ func (s *Server) inputs(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func newInputsDoc(v *state.View, workspace string, limit int) (doc map[string]client.InputSummary, left int) {
-	doc = map[string]client.InputSummary{}
+func newInputsDoc(v *state.View, workspace string, limit int) (doc map[string]apitype.InputSummary, left int) {
+	doc = map[string]apitype.InputSummary{}
 	for in := range v.OpenInputs(workspace) {
 		switch {
 		case !scheduler.Awaited(v, in.ID()):
 		case len(doc) == limit:
 			left++
 		default:
-			doc[in.ID().String()] = client.InputSummary{RunID: in.Run, CreatedAt: in.CreatedAt, Title: client.OrNil(in.Title), Requires: tags(in.Requires)}
+			doc[in.ID().String()] = apitype.InputSummary{RunID: in.Run, CreatedAt: in.CreatedAt, Title: apitype.OrNil(in.Title), Requires: tags(in.Requires)}
 		}
 	}
 	return doc, left
@@ -160,8 +160,8 @@ func (s *Server) plainValue(ctx context.Context, v *state.Value) (json.RawMessag
 }
 
 func newInputDoc(v *state.View, in *state.Input) *inputDoc {
-	doc := &inputDoc{Key: client.OrNil(in.Key), Template: in.Template, Placeholders: map[string]*valueDoc{}, Schema: client.OrNil(in.Schema),
-		Title: client.OrNil(in.Title), Actions: in.Actions, Requires: tags(in.Requires), CreatedAt: in.CreatedAt}
+	doc := &inputDoc{Key: apitype.OrNil(in.Key), Template: in.Template, Placeholders: map[string]*valueDoc{}, Schema: apitype.OrNil(in.Schema),
+		Title: apitype.OrNil(in.Title), Actions: in.Actions, Requires: tags(in.Requires), CreatedAt: in.CreatedAt}
 	if len(in.Initial) > 0 {
 		doc.Initial = rawJSON(in.Initial)
 	}
@@ -170,7 +170,7 @@ func newInputDoc(v *state.View, in *state.Input) *inputDoc {
 		doc.Placeholders[p.Name] = newValueDoc(v, &p.Value)
 	}
 	if r := in.Response; r != nil {
-		doc.Response = &client.InputResponse{Type: r.Type.String(), CreatedAt: r.CreatedAt, CreatedBy: newActor(v, r.CreatedBy)}
+		doc.Response = &apitype.InputResponse{Type: r.Type.String(), CreatedAt: r.CreatedAt, CreatedBy: newActor(v, r.CreatedBy)}
 	}
 	return doc
 }
@@ -191,9 +191,9 @@ func filesFor(v *state.View, in *state.Input) (files []assetReference) {
 }
 
 func newInputStatus(v *state.View, in *state.Input) inputStatus {
-	out := inputStatus{Title: client.OrNil(in.Title)}
+	out := inputStatus{Title: apitype.OrNil(in.Title)}
 	if r := in.Response; r != nil {
-		out.Status, out.EndedAt, out.EndedBy = client.OrNil(r.Type.String()), r.CreatedAt, archive.Creator(v, r.CreatedBy)
+		out.Status, out.EndedAt, out.EndedBy = apitype.OrNil(r.Type.String()), r.CreatedAt, archive.Creator(v, r.CreatedBy)
 		if r.Value != nil {
 			out.Answer = cmp.Or(preview.FirstLine(string(r.Value.Data)), "…") // a long one is in a blob
 		}
@@ -307,7 +307,7 @@ func checkAnswer(in *state.Input, text []byte) error {
 	if errors.Is(err, schema.ErrBusy) {
 		return busyChecking(err)
 	}
-	refusal := &Error{Code: CodeValidationFailed, Message: err.Error(), Details: err.Error(), Hint: "the schema is part of what the input shows"}
+	refusal := &apitype.Error{Code: apitype.CodeValidationFailed, Message: err.Error(), Details: err.Error(), Hint: "the schema is part of what the input shows"}
 	var v *schema.Violation
 	if errors.As(err, &v) {
 		refusal.Details = v.Reason

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/api/openid"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -61,7 +61,7 @@ func (s *Server) calledAs(r *http.Request) string {
 }
 
 func unvouched(message, hint string) error {
-	return &Error{Code: scheduler.CodeUnauthorized, Message: message, Hint: hint}
+	return &apitype.Error{Code: scheduler.CodeUnauthorized, Message: message, Hint: hint}
 }
 
 // issuer finds an issuer, which may have been added a moment ago at another node; nil if there is none.
@@ -101,7 +101,7 @@ func (s *Server) claims(ctx context.Context, i *state.Issuer, text string) (clai
 			return nil, unasked
 		}
 		if unasked != nil {
-			return nil, &Error{Code: scheduler.CodeUnavailable, Message: "the token cannot be checked: " + unasked.Error(), Hint: "try again when this node can reach the issuer, or ask another node"}
+			return nil, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the token cannot be checked: " + unasked.Error(), Hint: "try again when this node can reach the issuer, or ask another node"}
 		}
 		if claims, err = keys.Verify(ctx, i.URL, text); !errors.Is(err, openid.ErrUnknownKey) {
 			break
@@ -167,15 +167,15 @@ func (s *Server) issuers(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	doc := []client.Issuer{}
+	doc := []apitype.Issuer{}
 	for i := range reading.View.Issuers() {
-		entry := client.Issuer{URL: i.URL, Audiences: append([]string{}, i.Audiences...), ClientID: client.OrNil(i.ClientID), Project: client.OrNil(i.Project), FixedKeys: i.Fixed, CreatedAt: i.CreatedAt / 1000}
+		entry := apitype.Issuer{URL: i.URL, Audiences: append([]string{}, i.Audiences...), ClientID: apitype.OrNil(i.ClientID), Project: apitype.OrNil(i.Project), FixedKeys: i.Fixed, CreatedAt: i.CreatedAt / 1000}
 		for _, g := range i.Grants {
-			entry.Grants = append(entry.Grants, client.Grant(g))
+			entry.Grants = append(entry.Grants, apitype.Grant(g))
 		}
 		doc = append(doc, entry)
 	}
-	slices.SortFunc(doc, func(a, b client.Issuer) int { return strings.Compare(a.URL, b.URL) })
+	slices.SortFunc(doc, func(a, b apitype.Issuer) int { return strings.Compare(a.URL, b.URL) })
 	writeJSON(w, http.StatusOK, doc)
 	return nil
 }
@@ -187,7 +187,7 @@ func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	var secret string
-	var grants []client.Grant
+	var grants []apitype.Grant
 	q := &scheduler.AddIssuer{URL: b.required("url", plainText, 200), ClientID: b.text("clientId", plainText, 200)}
 	b.into("clientSecret", &secret)
 	b.into("audiences", &q.Audiences)

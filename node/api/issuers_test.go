@@ -15,11 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-jose/go-jose/v4"
-
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
+	"github.com/go-jose/go-jose/v4"
 )
 
 // issuer is one that publishes nothing but its keys, as that of Coflux 0.11 does.
@@ -243,7 +242,7 @@ func TestUsersOfIssuers(t *testing.T) {
 	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", submit, user(nil)...), 403, "forbidden", nil)
 	writer := user(map[string]any{"workspaces": []string{"default"}})
 	run := decodeReply[struct{ RunID string }](t, ask(s, "POST", "/api/submit_workflow", submit, writer...))
-	if got := newActor(m.store.View(), m.store.View().Run(run.RunID).CreatedBy); *got != (client.Actor{Type: "user", ExternalID: "ann", Name: "ann"}) {
+	if got := newActor(m.store.View(), m.store.View().Run(run.RunID).CreatedBy); *got != (apitype.Actor{Type: "user", ExternalID: "ann", Name: "ann"}) {
 		t.Errorf("the run was created by %+v", got)
 	}
 	if rep := ask(s, "POST", "/api/remove_issuer", `{"url":"`+i.url+`"}`, as(root)...); rep.Code != 204 {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -36,8 +36,8 @@ func (s *Server) createJoinToken(w http.ResponseWriter, r *http.Request) error {
 	if _, err := s.decideFor(w, r, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: seconds * 1000}); err != nil {
 		return err
 	}
-	out := client.JoinToken{Token: token.Text(), Uses: uses, ExpiresAt: expires.Unix()}
-	if i := slices.IndexFunc(doc.Nodes, func(n client.Node) bool { return n.Self }); i >= 0 {
+	out := apitype.JoinToken{Token: token.Text(), Uses: uses, ExpiresAt: expires.Unix()}
+	if i := slices.IndexFunc(doc.Nodes, func(n apitype.Node) bool { return n.Self }); i >= 0 {
 		out.Join = doc.Nodes[i].Address
 	}
 	writeJSON(w, http.StatusOK, out)

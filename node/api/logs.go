@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
@@ -107,7 +107,7 @@ func logQuery(r *http.Request) (q journal.Query, err error) {
 	values := r.URL.Query()
 	q.RunID, q.ExecutionID = values.Get("run"), values.Get("execution")
 	if q.RunID == "" {
-		return q, &Error{Code: CodeRunRequired, Message: "the query does not say of which run", Hint: "give the run's id with ?run="}
+		return q, &apitype.Error{Code: apitype.CodeRunRequired, Message: "the query does not say of which run", Hint: "give the run's id with ?run="}
 	}
 	if !plainText.MatchString(q.RunID) {
 		return q, notFound("run", q.RunID)
@@ -208,5 +208,5 @@ func newLogReference(raw json.RawMessage) any {
 		return raw
 	}
 	parts = append(parts, "", "")
-	return executionReference{parts[0], client.ExecRef{ExecutionID: parts[1], Module: parts[2], Target: parts[3]}}
+	return executionReference{parts[0], apitype.ExecRef{ExecutionID: parts[1], Module: parts[2], Target: parts[3]}}
 }

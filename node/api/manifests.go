@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 )
 
@@ -48,24 +48,24 @@ func (s *Server) workflow(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func newWorkflowDoc(v *state.View, workspace, module, target string, archived []archive.Run) client.Workflow {
-	doc := client.Workflow{Runs: map[string]client.RunBrief{}}
+func newWorkflowDoc(v *state.View, workspace, module, target string, archived []archive.Run) apitype.Workflow {
+	doc := apitype.Workflow{Runs: map[string]apitype.RunBrief{}}
 	for run := range v.RunsByTarget(workspace, module, target, 0, "") {
 		if len(doc.Runs) == maxWorkflowRuns {
 			break
 		}
-		doc.Runs[run.ID] = client.RunBrief{ID: run.ID, CreatedAt: run.CreatedAt, CreatedBy: newActor(v, run.CreatedBy)}
+		doc.Runs[run.ID] = apitype.RunBrief{ID: run.ID, CreatedAt: run.CreatedAt, CreatedBy: newActor(v, run.CreatedBy)}
 	}
 	for _, p := range archived {
 		if len(doc.Runs) == maxWorkflowRuns {
 			break // what is archived is older, but for a few
 		}
-		doc.Runs[p.Run] = client.RunBrief{ID: p.Run, CreatedAt: p.CreatedAt}
+		doc.Runs[p.Run] = apitype.RunBrief{ID: p.Run, CreatedAt: p.CreatedAt}
 	}
-	var f client.Definition
+	var f apitype.Definition
 	if row := v.Workflow(workspace, module, target); row != nil && json.Unmarshal(row.Definition, &f) == nil {
 		doc.Parameters, doc.Instruction = orEmpty(f.Parameters), f.Instruction
-		doc.Configuration = &client.Configuration{
+		doc.Configuration = &apitype.Configuration{
 			WaitFor: orEmpty(f.WaitFor), Cache: f.Cache, Defer: f.Defer, Delay: f.Delay, Retries: f.Retries,
 			Recurrent: f.Recurrent, Timeout: f.Timeout, Requires: tags(f.Requires), Memo: f.Memo, Durable: f.Durable, Lease: f.Lease, Priority: f.Priority, Limits: f.Limits,
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -46,7 +46,7 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	doc := s.Nodes.List(ctx)
-	i := slices.IndexFunc(doc.Nodes, func(n client.Node) bool { return n.ID == m.ID })
+	i := slices.IndexFunc(doc.Nodes, func(n apitype.Node) bool { return n.ID == m.ID })
 	stays := m.LeavingAt == 0 && !m.Removed
 	switch {
 	case action == removalCancel:
@@ -64,7 +64,7 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request) error {
 		}
 		stays = false
 	}
-	out := client.Removal{ID: m.ID, Name: m.Name, Stays: stays, Survives: doc.Survives, Standing: doc.Standing}
+	out := apitype.Removal{ID: m.ID, Name: m.Name, Stays: stays, Survives: doc.Survives, Standing: doc.Standing}
 	inMesh := i >= 0 && doc.Nodes[i].Role != "none"
 	if out.Removed = m.Removed && !inMesh; !out.Removed && !stays && i >= 0 {
 		out.WaitsFor = doc.Nodes[i].Leaving
@@ -76,7 +76,7 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request) error {
 // mayRemove refuses a removal that could never end, and a statement that is wrong.
 func mayRemove(v *state.View, m *state.Member, aliveButDestroyed bool) error {
 	if aliveButDestroyed {
-		return &Error{Code: scheduler.CodeBadRequest, Message: "node " + quoted(m.Name) + " answers, so it is not destroyed",
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "node " + quoted(m.Name) + " answers, so it is not destroyed",
 			Hint: "remove it without that statement: what only it has is copied first"}
 	}
 	for other := range v.Members() {
@@ -84,7 +84,7 @@ func mayRemove(v *state.View, m *state.Member, aliveButDestroyed bool) error {
 			return nil
 		}
 	}
-	return &Error{Code: scheduler.CodeBadRequest, Message: "no other node would be left in the mesh",
+	return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "no other node would be left in the mesh",
 		Hint: "start another one with --join first; to end the mesh, stop its nodes"}
 }
 
@@ -117,7 +117,7 @@ func findMember(v *state.View, word string) (*state.Member, error) {
 	case len(before) > 0:
 		return before[0], nil
 	}
-	return nil, &Error{Code: scheduler.CodeNotFound, Message: "no node is called " + quoted(word), Hint: "'coflux nodes' lists them"}
+	return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "no node is called " + quoted(word), Hint: "'coflux nodes' lists them"}
 }
 
 func ambiguous(message string, which []*state.Member) error {
@@ -129,5 +129,5 @@ func ambiguous(message string, which []*state.Member) error {
 		}
 		ids = append(ids, id)
 	}
-	return &Error{Code: CodeAmbiguousNode, Message: message + ": " + strings.Join(ids, ", "), Hint: "name it by its id"}
+	return &apitype.Error{Code: apitype.CodeAmbiguousNode, Message: message + ": " + strings.Join(ids, ", "), Hint: "name it by its id"}
 }

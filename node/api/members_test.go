@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -35,7 +35,7 @@ func TestRemoveNode(t *testing.T) {
 	see("N1", "a")
 	wants(`{"node":"a"}`, 400, "no other node would be left")
 	see("N2", "b")
-	m.nodes.doc = client.Nodes{Standing: "survives the loss of any one node", Nodes: []client.Node{
+	m.nodes.doc = apitype.Nodes{Standing: "survives the loss of any one node", Nodes: []apitype.Node{
 		{ID: "N1", Name: "a", Role: "leader", State: "alive"}, {ID: "N2", Name: "b", Role: "voter", State: "gone", Leaving: "because"}}}
 	wants(`{}`, 400, "node")
 	wants(`{"node":"x"}`, 404, `no node is called \"x\"`)
@@ -67,7 +67,7 @@ func TestRemoveNode(t *testing.T) {
 	see("N3", "b")
 	wants(`{"node":"b"}`, 200, `"id":"N3"`)
 	m.must(&scheduler.RemoveMember{ID: "N3"})
-	var doc client.Removal
+	var doc apitype.Removal
 	if _, text := remove(`{"node":"b"}`); json.Unmarshal([]byte(text), &doc) != nil || doc.ID != "N3" || !doc.Removed {
 		t.Errorf("a repeat says %s", text)
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
@@ -43,7 +43,7 @@ func TestMemoInTheRunDocument(t *testing.T) {
 	if err := json.Unmarshal(rep.Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}
-	want := []client.Child{{StepID: first.StepID, Attempt: 1, GroupID: nil}, {StepID: first.StepID, Attempt: 2, GroupID: &group}, {StepID: last.StepID, Attempt: 1, GroupID: nil}}
+	want := []apitype.Child{{StepID: first.StepID, Attempt: 1, GroupID: nil}, {StepID: first.StepID, Attempt: 2, GroupID: &group}, {StepID: last.StepID, Attempt: 1, GroupID: nil}}
 	if diff := cmp.Diff(want, doc.Steps[got.StepID].Executions["1"].Children); diff != "" {
 		t.Error(diff)
 	}

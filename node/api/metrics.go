@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
@@ -38,7 +38,7 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) error {
 	return s.entries(w, r, q, entrySource{Entries: s.Metrics,
 		write: func(entries []journal.Entry) any { return newMetricEntries(entries) },
 		page: func(entries any, cursor *string, _ journal.Page) any {
-			return client.MetricPage{Metrics: entries.([]client.MetricPoint), Cursor: cursor}
+			return apitype.MetricPage{Metrics: entries.([]apitype.MetricPoint), Cursor: cursor}
 		}})
 }
 
@@ -47,7 +47,7 @@ func metricQuery(r *http.Request) (q journal.Query, err error) {
 	values := r.URL.Query()
 	q.RunID, q.ExecutionID, q.Kind = values.Get("run"), values.Get("execution"), journal.Points
 	if q.RunID == "" && q.ExecutionID == "" {
-		return q, &Error{Code: CodeRunOrExecution, Message: "the query says neither of which run nor of which execution", Hint: "give an id with ?run= or ?execution="}
+		return q, &apitype.Error{Code: apitype.CodeRunOrExecution, Message: "the query says neither of which run nor of which execution", Hint: "give an id with ?run= or ?execution="}
 	}
 	if q.ExecutionID != "" {
 		id, ok := state.ParseExecutionID(q.ExecutionID)
@@ -66,14 +66,14 @@ func metricQuery(r *http.Request) (q journal.Query, err error) {
 }
 
 // newMetricEntries orders the points of an answer by their place on the x axis.
-func newMetricEntries(entries []journal.Entry) []client.MetricPoint {
-	out := []client.MetricPoint{}
+func newMetricEntries(entries []journal.Entry) []apitype.MetricPoint {
+	out := []apitype.MetricPoint{}
 	for _, e := range entries {
 		if m := e.Metric; m != nil {
-			out = append(out, client.MetricPoint{ExecutionID: e.ExecutionID, WorkspaceID: e.WorkspaceID, Key: m.Key, Value: m.Value, At: m.At})
+			out = append(out, apitype.MetricPoint{ExecutionID: e.ExecutionID, WorkspaceID: e.WorkspaceID, Key: m.Key, Value: m.Value, At: m.At})
 		}
 	}
-	slices.SortStableFunc(out, func(a, b client.MetricPoint) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(out, func(a, b apitype.MetricPoint) int { return cmp.Compare(a.At, b.At) })
 	return out
 }
 

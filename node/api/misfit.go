@@ -9,14 +9,14 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/value/schema"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // misfit says what is wrong with the argument of a parameter, as in `x of f has to be true or false, not "no"`; "" if it fits. Arguments from
 // Python are not checked, as Python does not check them either.
-func misfit(target string, p client.Parameter, given []byte) (string, error) {
+func misfit(target string, p apitype.Parameter, given []byte) (string, error) {
 	if len(p.Schema) == 0 || given == nil {
 		return "", nil
 	}
@@ -60,8 +60,8 @@ func misfit(target string, p client.Parameter, given []byte) (string, error) {
 }
 
 // busyChecking refuses a request that could not be checked for now.
-func busyChecking(err error) *Error {
-	return &Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "try again in a second, or ask another node"}
+func busyChecking(err error) *apitype.Error {
+	return &apitype.Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "try again in a second, or ask another node"}
 }
 
 // accepted is what is read of a schema to describe it. The Python package writes schemas with these keywords.

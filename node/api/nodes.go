@@ -7,29 +7,21 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/audit"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // Nodes are the nodes of the mesh.
 type Nodes interface {
 	// List shows them as this node sees them.
-	List(ctx context.Context) client.Nodes
+	List(ctx context.Context) apitype.Nodes
 	// Standing tells how many more nodes the mesh may lose. It answers within a second or so, with or without a leader.
-	Standing(ctx context.Context) Standing
+	Standing(ctx context.Context) apitype.Standing
 	// Ready tells whether a leader is known and the replica has caught up; if not, why.
 	Ready(ctx context.Context) (ready bool, reason string)
 	// PassOn gives a request to another node, "" stands for the leader. An error says that it was not reached and that nothing was written.
 	PassOn(w http.ResponseWriter, r *http.Request, node string) error
 	// AuditLog reads the audit logs of all nodes, and names the nodes that do not answer.
 	AuditLog(ctx context.Context, q audit.Query) (entries []audit.Entry, missing []string)
-}
-
-// Standing is how many more nodes the mesh may lose at once.
-type Standing struct {
-	Survives int    `json:"survives"`
-	Text     string `json:"text"` // what the mesh does, and why: "survives the loss of any one node"
-	// Leaving tells by id of each node that is being removed what its removal waits for.
-	Leaving map[string]string `json:"leaving,omitempty"`
 }
 
 // nodes answers from what this node knows, without a quorum. Everybody sees the machines, but what a node says of its workspace is only for
@@ -48,13 +40,13 @@ func (s *Server) nodes(w http.ResponseWriter, r *http.Request) error {
 		n.Modules = orEmpty(n.Modules)
 		if n.Project != sees.project || !sees.by.Sees(n.Project, n.Workspace) {
 			n.Hidden = n.Project != "" // otherwise it has said nothing
-			n.Modules, n.Workspace, n.Provides = []client.NodeModule{}, "", nil
+			n.Modules, n.Workspace, n.Provides = []apitype.NodeModule{}, "", nil
 		}
 	}
 	for name, d := range doc.Drains {
 		switch {
 		case d.Project == sees.project && sees.by.Sees(d.Project, d.Workspace):
-		case slices.ContainsFunc(doc.Nodes, func(n client.Node) bool { return n.Name == name }):
+		case slices.ContainsFunc(doc.Nodes, func(n apitype.Node) bool { return n.Name == name }):
 			d.Runs = nil
 			doc.Drains[name] = d
 		default: // a worker
@@ -79,6 +71,6 @@ func (s *Server) trace(w http.ResponseWriter, r *http.Request) error {
 			return notFound("execution", execution)
 		}
 	}
-	writeJSON(w, http.StatusOK, map[string][]client.TraceEvent{"events": orEmpty(s.Trace(execution))})
+	writeJSON(w, http.StatusOK, map[string][]apitype.TraceEvent{"events": orEmpty(s.Trace(execution))})
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/api/audit"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -19,13 +19,13 @@ func TestNodesOfOtherWorkspaces(t *testing.T) {
 	m := newMemory(t)
 	s, _ := m.server(nil)
 	why := "RuntimeError: postgres://joe:pw@db"
-	m.nodes.doc = client.Nodes{Nodes: []client.Node{
-		{ID: "n1", Project: "default", Workspace: "default", Modules: []client.NodeModule{{Name: "shop", Error: &why}}, Provides: map[string][]string{"customer": {"acme"}}},
+	m.nodes.doc = apitype.Nodes{Nodes: []apitype.Node{
+		{ID: "n1", Project: "default", Workspace: "default", Modules: []apitype.NodeModule{{Name: "shop", Error: &why}}, Provides: map[string][]string{"customer": {"acme"}}},
 		{ID: "n2", State: "gone"},
 	}}
 	for workspace, served := range map[string]int{"default": 1, "staging": 0} {
 		token, _ := m.token(scheduler.RoleAdmin, 0, workspace)
-		doc := decodeReply[client.Nodes](t, ask(s, "GET", "/api/nodes", "", "Authorization", "Bearer "+token))
+		doc := decodeReply[apitype.Nodes](t, ask(s, "GET", "/api/nodes", "", "Authorization", "Bearer "+token))
 		if n := doc.Nodes[0]; len(n.Modules) != served || len(n.Provides) != served || n.Hidden != (served == 0) || (n.Workspace == "") != n.Hidden {
 			t.Errorf("a token for %s sees %+v", workspace, n)
 		}
@@ -38,7 +38,7 @@ func TestNodesOfOtherWorkspaces(t *testing.T) {
 // fakeNodes are a mesh of which only the leader answers.
 type fakeNodes struct {
 	t       testing.TB
-	doc     client.Nodes
+	doc     apitype.Nodes
 	unready string
 	audit   *audit.Log
 	leader  *Server      // nil if it cannot be reached
@@ -46,14 +46,14 @@ type fakeNodes struct {
 	passed  string       // the node that a request was passed on to
 }
 
-func (n *fakeNodes) List(context.Context) client.Nodes {
+func (n *fakeNodes) List(context.Context) apitype.Nodes {
 	doc := n.doc
 	doc.Nodes = slices.Clone(doc.Nodes)
 	return doc
 }
 
-func (n *fakeNodes) Standing(context.Context) Standing {
-	return Standing{Survives: n.doc.Survives, Text: n.doc.Standing}
+func (n *fakeNodes) Standing(context.Context) apitype.Standing {
+	return apitype.Standing{Survives: n.doc.Survives, Text: n.doc.Standing}
 }
 
 func (n *fakeNodes) Ready(context.Context) (bool, string) { return n.unready == "", n.unready }

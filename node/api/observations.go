@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -21,9 +21,9 @@ func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) error 
 		return notFound("step", r.PathValue("step"))
 	}
 	h := scheduler.HistorySoFar(v, latest)
-	doc := client.StepObservations{Observations: []client.Observation{}, HandledFailure: h.Forgotten, Strict: h.Strict}
+	doc := apitype.StepObservations{Observations: []apitype.Observation{}, HandledFailure: h.Forgotten, Strict: h.Strict}
 	for _, o := range h.Observations {
-		shown := client.Observation{Kind: string(o.Kind), Subject: o.Key}
+		shown := apitype.Observation{Kind: string(o.Kind), Subject: o.Key}
 		switch o.Kind {
 		case state.ObservedNow, state.ObservedSleep:
 			shown.At = o.Value / 1000

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/api/compat"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
@@ -139,7 +139,7 @@ func requestFields() map[string][]string {
 	}
 	// The client sends these types as they are, so their fields count even if they are not described.
 	const register, deploy = "POST /api/register_manifests", "POST /api/deploy"
-	routes[register] = append(routes[register], typeFields("manifests.*.*.", reflect.TypeFor[client.Definition]())...)
+	routes[register] = append(routes[register], typeFields("manifests.*.*.", reflect.TypeFor[apitype.Definition]())...)
 	routes[deploy] = append(routes[deploy], typeFields("environment.", reflect.TypeFor[environment.Spec]())...)
 	for route, names := range routes {
 		slices.Sort(names)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // These are the fields of requests. Handlers read them one by one, to say what is wrong with each. TestFieldsAreDescribed and
@@ -79,11 +80,11 @@ type (
 		changing
 	}
 	setCalendarBody struct {
-		Country string                 `json:"country,omitempty"` // whose public holidays are free, for example US or DE-BY; an empty text for none
-		Weekend []string               `json:"weekend,omitempty"` // mon to sun, or an empty list for none; at first that of the country, or sat and sun
-		Days    []client.CalendarDay   `json:"days,omitempty"`    // to add
-		Forget  []string               `json:"forget,omitempty"`  // dates that were added, or names of imported files
-		Import  *client.CalendarImport `json:"import,omitempty"`
+		Country string                  `json:"country,omitempty"` // whose public holidays are free, for example US or DE-BY; an empty text for none
+		Weekend []string                `json:"weekend,omitempty"` // mon to sun, or an empty list for none; at first that of the country, or sat and sun
+		Days    []apitype.CalendarDay   `json:"days,omitempty"`    // to add
+		Forget  []string                `json:"forget,omitempty"`  // dates that were added, or names of imported files
+		Import  *apitype.CalendarImport `json:"import,omitempty"`
 		calendarBody
 	}
 	calendarsQuery struct {
@@ -152,7 +153,7 @@ type (
 		Limits      *givenLimits          `json:"limits,omitempty"`      // what each process of an execution may use
 		Share       []string              `json:"share,omitempty"`       // the groups that may start it at the desk
 		Schedule    *scheduleTerms        `json:"schedule,omitempty"`    // starts it at fixed times
-		Trigger     *client.Source        `json:"trigger,omitempty"`     // starts it on events
+		Trigger     *apitype.Source       `json:"trigger,omitempty"`     // starts it on events
 		Watch       *registeredWatch      `json:"watch,omitempty"`       // what alerts check
 		givenOptions
 	}
@@ -218,7 +219,7 @@ type (
 		Audiences    []string        `json:"audiences,omitempty"`    // for which tokens may be made that clients send
 		ClientID     string          `json:"clientId,omitempty"`     // lets people log in on the page
 		ClientSecret string          `json:"clientSecret,omitempty"` // if the provider has given one
-		Grants       []client.Grant  `json:"grants"`                 // the first that fits counts
+		Grants       []apitype.Grant `json:"grants"`                 // the first that fits counts
 		Keys         json.RawMessage `json:"keys,omitempty"`         // a JWKS; the provider is not asked then
 	}
 	issuerBody struct {

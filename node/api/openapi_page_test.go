@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 const pageHead = `# HTTP interface
@@ -56,7 +58,7 @@ func (r description) page() string {
 		}
 	}
 	out.WriteString(errorsHead)
-	r.fields(out, reflect.TypeFor[Error]())
+	r.fields(out, reflect.TypeFor[apitype.Error]())
 	byStatus := map[int][]string{}
 	for code, status := range statuses {
 		byStatus[status] = append(byStatus[status], "`"+code+"`")
@@ -81,7 +83,7 @@ func (r description) page() string {
 
 // whole tells whether a type is shown where its only route is.
 func (r description) whole(t reflect.Type) bool {
-	return t == reflect.TypeFor[Error]() || r.schemas.uses[t] == 1 && slices.ContainsFunc(chapters, func(c chapter) bool {
+	return t == reflect.TypeFor[apitype.Error]() || r.schemas.uses[t] == 1 && slices.ContainsFunc(chapters, func(c chapter) bool {
 		return slices.ContainsFunc(c.exchanges, func(e exchange) bool { return reflect.TypeOf(e.takes) == t || reflect.TypeOf(e.gives) == t })
 	})
 }

@@ -18,6 +18,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/docs/reference"
 	"github.com/getkin/kin-openapi/openapi3"
 )
@@ -161,7 +162,7 @@ func (s *schemas) operation(r route, tag string, e exchange) object {
 }
 
 func (s *schemas) responses(e exchange) object {
-	refusal := object{"description": "Refused, or failed.", "content": object{"application/json": object{"schema": s.of(reflect.TypeFor[Error]())}}}
+	refusal := object{"description": "Refused, or failed.", "content": object{"application/json": object{"schema": s.of(reflect.TypeFor[apitype.Error]())}}}
 	switch {
 	case e.gives == nil:
 		return object{"204": object{"description": "Done."}, "default": refusal}
@@ -221,12 +222,12 @@ func comments() map[string]string {
 	if err != nil {
 		panic(err)
 	}
-	shared, err := filepath.Glob("client/*.go")
+	shared, err := filepath.Glob("../apitype/*.go")
 	if err != nil {
 		panic(err)
 	}
 	out := map[string]string{}
-	for _, file := range append(files, shared...) {
+	for _, file := range slices.Concat(files, shared, []string{"client/repair.go"}) {
 		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
 		if err != nil {
 			panic(err)

@@ -6,12 +6,12 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // parseOptions reads how a run is to be made. What a submission leaves out is as the workflow is registered.
 func parseOptions(b *body) state.Options {
-	d := client.Definition{Retries: objectIn[client.Retries](b, "retries"), Defer: objectIn[client.Defer](b, "defer"), Cache: objectIn[client.Cache](b, "cache")}
+	d := apitype.Definition{Retries: objectIn[apitype.Retries](b, "retries"), Defer: objectIn[apitype.Defer](b, "defer"), Cache: objectIn[apitype.Cache](b, "cache")}
 	for field, out := range map[string]any{"delay": &d.Delay, "timeout": &d.Timeout, "lease": &d.Lease, "memo": &d.Memo, "recurrent": &d.Recurrent,
 		"durable": &d.Durable, "priority": &d.Priority, "waitFor": &d.WaitFor} {
 		b.into(field, out)
@@ -31,7 +31,7 @@ func objectIn[T any](b *body, field string) *T {
 }
 
 // newOptions gives the options in a definition, without its tags, as the scheduler reads them. It notes in b what is wrong with them.
-func newOptions(b *body, d client.Definition) state.Options {
+func newOptions(b *body, d apitype.Definition) state.Options {
 	return state.Options{
 		Delay: b.checkMillis("delay", d.Delay), Timeout: b.checkMillis("timeout", d.Timeout), Lease: b.checkMillis("lease", d.Lease),
 		Retries: newRetryOptions(b, d.Retries), Defer: newDeferOptions(b, d.Defer), Cache: newCacheOptions(b, d.Cache),
@@ -42,7 +42,7 @@ func newOptions(b *body, d client.Definition) state.Options {
 // maxRetries bounds the limit of retries.
 const maxRetries = 1_000_000_000
 
-func newRetryOptions(b *body, r *client.Retries) *state.Retries {
+func newRetryOptions(b *body, r *apitype.Retries) *state.Retries {
 	if r == nil {
 		return nil
 	}
@@ -53,14 +53,14 @@ func newRetryOptions(b *body, r *client.Retries) *state.Retries {
 }
 
 // newDeferOptions say by which arguments later submissions take the place of this one, if at all.
-func newDeferOptions(b *body, d *client.Defer) *state.Params {
+func newDeferOptions(b *body, d *apitype.Defer) *state.Params {
 	if d == nil || string(d.Params) == "false" {
 		return nil
 	}
 	return parseParams(b, "defer.params", d.Params)
 }
 
-func newCacheOptions(b *body, c *client.Cache) *state.Cache {
+func newCacheOptions(b *body, c *apitype.Cache) *state.Cache {
 	if c == nil || string(c.Params) == "false" {
 		return nil
 	}

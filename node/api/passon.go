@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/api/compat"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // passedOn marks requests that another node has passed on: they are not passed on again.
@@ -28,13 +29,13 @@ const withoutToken = "Coflux-Without-Token"
 func PassedOn(r *http.Request) bool { return r.Header.Get(passedOn) != "" }
 
 func isBehind(err error) bool {
-	var e *Error
-	return errors.As(err, &e) && e.Code == CodeBehind
+	var e *apitype.Error
+	return errors.As(err, &e) && e.Code == apitype.CodeBehind
 }
 
 // isForOthers tells whether another node has to answer a request: the leader, because this one is behind, or the one that Ask names.
 func isForOthers(err error) bool {
-	var e *Error
+	var e *apitype.Error
 	return isBehind(err) || errors.As(err, &e) && e.Ask != ""
 }
 
@@ -82,7 +83,7 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, cause error) err
 		var op *net.OpError
 		reached := !errors.As(err, &op) || op.Op != "dial"
 		if reached && importsCode[r.URL.Path] { // which may be why that node has ended: the client must not send it to the next one
-			return &Error{Code: CodeImportFailed, Message: "the node that was asked in place of this one did not answer: " + err.Error(), Hint: "'coflux nodes' shows whether it is alive, and its log says what happened"}
+			return &apitype.Error{Code: apitype.CodeImportFailed, Message: "the node that was asked in place of this one did not answer: " + err.Error(), Hint: "'coflux nodes' shows whether it is alive, and its log says what happened"}
 		}
 		return cause
 	}

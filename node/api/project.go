@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // projectName is what a project may be called in a header or as a sub-domain.
@@ -41,7 +43,7 @@ func (s *Server) namedProject(r *http.Request) (string, error) {
 		byHeader = r.URL.Query().Get("project")
 	}
 	if bySubdomain != "" && byHeader != "" && bySubdomain != byHeader {
-		return "", &Error{Code: CodeProjectMismatch, Message: "the host names another project than the header",
+		return "", &apitype.Error{Code: apitype.CodeProjectMismatch, Message: "the host names another project than the header",
 			Hint: "name the project in one place only"}
 	}
 	name := cmp.Or(byHeader, bySubdomain)

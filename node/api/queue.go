@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -30,8 +30,8 @@ func (s *Server) queue(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]client.Queued, left int) {
-	doc = map[string]client.Queued{}
+func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]apitype.Queued, left int) {
+	doc = map[string]apitype.Queued{}
 	reasons := newReasons(v)
 	for e := range v.Unfinished(workspace) {
 		if len(doc) == limit {
@@ -39,10 +39,10 @@ func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]cli
 			continue
 		}
 		id := e.ID()
-		entry := client.Queued{Module: e.Module, Target: e.Target, RunID: e.Run, StepID: id.StepID().String(), StepNumber: e.Step,
+		entry := apitype.Queued{Module: e.Module, Target: e.Target, RunID: e.Run, StepID: id.StepID().String(), StepNumber: e.Step,
 			Attempt: e.Attempt, ExecuteAfter: timeOrNil(e.ExecuteAfter), CreatedAt: e.CreatedAt,
 			AssignedAt: timeOrNil(e.AssignedAt), Node: nodeName(v, e.Node), Dependencies: []string{},
-			Reason: client.OrNil(reasons.of(e))}
+			Reason: apitype.OrNil(reasons.of(e))}
 		required := state.Tags{}
 		for _, r := range state.ParseRequires(e.Requires) {
 			required[r.Name] = r.Values

@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -22,10 +22,10 @@ type streamItem struct {
 }
 
 type streamEnd struct {
-	Reason string          `json:"reason"` // complete, errored, cancelled, abandoned, crashed, timeout or recurred
-	Error  *client.Failure `json:"error"`  // what the task has raised
-	Exact  string          `json:"exact,omitempty"`
-	Where  string          `json:"where,omitempty"` // which step that was, and on which node
+	Reason string           `json:"reason"` // complete, errored, cancelled, abandoned, crashed, timeout or recurred
+	Error  *apitype.Failure `json:"error"`  // what the task has raised
+	Exact  string           `json:"exact,omitempty"`
+	Where  string           `json:"where,omitempty"` // which step that was, and on which node
 }
 
 // readStream answers as soon as there are items from a number on, or the stream has ended. The client counts as a reader, so that a task that

@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -64,7 +64,7 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request) error {
 	}
 	for position, a := range given {
 		if by := PrincipalOf(r.Context()); a.runsCode() && !by.Allows(scheduler.RoleWorker) {
-			return &Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run any code where it is read: this needs the rights of the role worker, too, and " + by.String() + " has the role " + by.Role,
+			return &apitype.Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run any code where it is read: this needs the rights of the role worker, too, and " + by.String() + " has the role " + by.Role,
 				Hint: "give the result as JSON with 'coflux runs repair --value', or use a token with the role admin"}
 		}
 		value, err := s.store(ctx, a)
@@ -82,15 +82,15 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, client.Repaired{ExecutionID: answer.ExecutionID, GoesOn: answer.RunID})
+	writeJSON(w, http.StatusOK, apitype.Repaired{ExecutionID: answer.ExecutionID, GoesOn: answer.RunID})
 	return nil
 }
 
-func newRepairDoc(r *state.Repair) *client.Repair {
+func newRepairDoc(r *state.Repair) *apitype.Repair {
 	if r == nil {
 		return nil
 	}
-	doc := &client.Repair{HandedIn: r.HandedIn, Note: r.Note}
+	doc := &apitype.Repair{HandedIn: r.HandedIn, Note: r.Note}
 	var before []state.Value
 	for _, a := range r.Former {
 		if doc.Arguments = append(doc.Arguments, a.Index+1); !a.Added() {
@@ -127,8 +127,8 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) error {
 	if latest == nil {
 		return notFound("step", r.PathValue("step"))
 	}
-	g := gatherer{v: v, run: run, doc: client.StepValues{Module: step.Module, Target: step.Target, Outside: latest.Tier == state.TierRoot || step.Edited, Items: step.Items,
-		ScheduledAt: run.ScheduledAt, Zone: run.Zone, Calls: []client.FinishedCall{}, Batches: []client.FinishedCall{}, Results: map[string]client.ExactValue{}}}
+	g := gatherer{v: v, run: run, doc: apitype.StepValues{Module: step.Module, Target: step.Target, Outside: latest.Tier == state.TierRoot || step.Edited, Items: step.Items,
+		ScheduledAt: run.ScheduledAt, Zone: run.Zone, Calls: []apitype.FinishedCall{}, Batches: []apitype.FinishedCall{}, Results: map[string]apitype.ExactValue{}}}
 	if s.HashSeed != nil {
 		g.doc.HashSeed = int64(s.HashSeed())
 	}
@@ -159,7 +159,7 @@ func (g *gatherer) call(id state.StepID) {
 	if result == nil || result.Value == nil || s.Items == 0 && !g.hasRoom() {
 		return
 	}
-	finished := client.FinishedCall{Module: s.Module, Target: s.Target, Arguments: g.values(firstArguments(g.v, s)), Result: g.value(result.Value)}
+	finished := apitype.FinishedCall{Module: s.Module, Target: s.Target, Arguments: g.values(firstArguments(g.v, s)), Result: g.value(result.Value)}
 	if s.Items > 0 {
 		g.doc.Batches = append(g.doc.Batches, finished)
 	} else {
@@ -191,7 +191,7 @@ func firstArguments(v *state.View, s *state.Step) []state.Value {
 type gatherer struct {
 	v   *state.View
 	run seenRun
-	doc client.StepValues
+	doc apitype.StepValues
 }
 
 func (g *gatherer) hasRoom() bool {
@@ -199,15 +199,15 @@ func (g *gatherer) hasRoom() bool {
 	return !g.doc.Cut
 }
 
-func (g *gatherer) values(all []state.Value) []client.ExactValue {
-	out := []client.ExactValue{}
+func (g *gatherer) values(all []state.Value) []apitype.ExactValue {
+	out := []apitype.ExactValue{}
 	for i := range all {
 		out = append(out, g.value(&all[i]))
 	}
 	return out
 }
 
-func (g *gatherer) value(value *state.Value) client.ExactValue {
+func (g *gatherer) value(value *state.Value) apitype.ExactValue {
 	for _, ref := range value.References {
 		id, ok := state.ParseExecutionID(ref.ID)
 		if _, known := g.doc.Results[ref.ID]; known || !ok || ref.Kind != state.KindExecution {
@@ -217,10 +217,10 @@ func (g *gatherer) value(value *state.Value) client.ExactValue {
 			continue
 		}
 		if result := scheduler.Outcome(g.v, id); result != nil && result.Value != nil && g.hasRoom() {
-			g.doc.Results[ref.ID] = client.ExactValue{} // values may refer to each other
+			g.doc.Results[ref.ID] = apitype.ExactValue{} // values may refer to each other
 			g.doc.Results[ref.ID] = g.value(result.Value)
 		}
 	}
 	text, _ := json.Marshal(newValueDoc(g.v, value)) // never fails
-	return client.ExactValue{Value: text, Exact: value.Exact, Masked: value.Sealed != nil}
+	return apitype.ExactValue{Value: text, Exact: value.Exact, Masked: value.Sealed != nil}
 }

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/oklog/ulid/v2"
 )
@@ -54,7 +55,7 @@ func readBody(w http.ResponseWriter, r *http.Request) (*body, error) {
 		return nil, err
 	case err != nil:
 		w.Header().Set("Connection", "close") // the rest of the body is not waited for
-		return nil, &Error{Code: scheduler.CodeBadRequest, Message: "the body did not arrive"}
+		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body did not arrive"}
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // set by guarded
 	r.Body = io.NopCloser(bytes.NewReader(data))                   // for passOn
@@ -72,7 +73,7 @@ func newBody(fields map[string]json.RawMessage) *body {
 func parseBody(data []byte) (*body, error) {
 	b := newBody(nil)
 	if err := json.Unmarshal(data, &b.fields); err != nil || b.fields == nil {
-		return nil, &Error{Code: scheduler.CodeBadRequest, Message: "the body is not a JSON object", Details: "invalid_json"}
+		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body is not a JSON object", Details: "invalid_json"}
 	}
 	return b, nil
 }
@@ -198,7 +199,7 @@ func (b *body) err() error {
 	if more := len(said) - maxSentences; more > 0 {
 		said = append(said[:maxSentences], fmt.Sprintf("and %d more, which the details name", more))
 	}
-	return &Error{Code: scheduler.CodeBadRequest, Message: strings.Join(said, "; "), Details: b.details}
+	return &apitype.Error{Code: scheduler.CodeBadRequest, Message: strings.Join(said, "; "), Details: b.details}
 }
 
 // number reads a whole number from the query.
@@ -233,7 +234,7 @@ func (s *Server) decideFor(w http.ResponseWriter, r *http.Request, req scheduler
 	}
 	reply, err := s.State.Decide(ctx, req)
 	if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
-		return scheduler.Answer{}, &Error{Code: CodeNoQuorum, Message: "no majority of the voting nodes decided on this in time; it may still be decided",
+		return scheduler.Answer{}, &apitype.Error{Code: apitype.CodeNoQuorum, Message: "no majority of the voting nodes decided on this in time; it may still be decided",
 			Hint: "repeat it with the same requestId"}
 	}
 	if err != nil {

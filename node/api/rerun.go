@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -25,6 +25,6 @@ func (s *Server) rerunStep(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	id, _ := state.ParseExecutionID(answer.ExecutionID)
-	writeJSON(w, http.StatusOK, client.Rerun{ExecutionID: answer.ExecutionID, Attempt: id.Attempt})
+	writeJSON(w, http.StatusOK, apitype.Rerun{ExecutionID: answer.ExecutionID, Attempt: id.Attempt})
 	return nil
 }

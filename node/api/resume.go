@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -18,8 +18,8 @@ func (s *Server) resume(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	for _, n := range s.Nodes.List(r.Context()).Nodes {
-		if n.Role == client.RoleOther && n.State == "alive" {
-			return &Error{Code: scheduler.CodeInContact, Message: "node " + n.Name + " runs another mesh with the same secret: if this mesh was recovered or restored from that one, the same work would run in both",
+		if n.Role == apitype.RoleOther && n.State == "alive" {
+			return &apitype.Error{Code: scheduler.CodeInContact, Message: "node " + n.Name + " runs another mesh with the same secret: if this mesh was recovered or restored from that one, the same work would run in both",
 				Hint: "stop the nodes that 'coflux nodes' shows with the role 'other mesh' first"}
 		}
 	}

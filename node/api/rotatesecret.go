@@ -3,7 +3,7 @@ package api
 import (
 	"net/http"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // rotateSecret gives the mesh a new secret.
@@ -12,6 +12,6 @@ func (s *Server) rotateSecret(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, client.Rotated{AdminToken: token})
+	writeJSON(w, http.StatusOK, apitype.Rotated{AdminToken: token})
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -215,7 +216,7 @@ func dispatch(methods map[string]handler) handler {
 		}
 		if h == nil {
 			w.Header().Set("Allow", allow)
-			return &Error{Code: CodeMethod, Message: "this path does not answer " + quoted(r.Method), Hint: "it answers " + allow}
+			return &apitype.Error{Code: apitype.CodeMethod, Message: "this path does not answer " + quoted(r.Method), Hint: "it answers " + allow}
 		}
 		return h(s, w, r)
 	}
@@ -251,7 +252,7 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	if status == 0 {
 		status = http.StatusInternalServerError
 	}
-	if status == http.StatusServiceUnavailable && e.Code != CodeNoQuorum {
+	if status == http.StatusServiceUnavailable && e.Code != apitype.CodeNoQuorum {
 		w.Header().Set("Retry-After", "1")
 	}
 	writeJSON(w, status, e)

@@ -7,78 +7,78 @@ import (
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // runDoc is the run document.
 type runDoc struct {
 	CreatedAt int64               `json:"createdAt"`
-	CreatedBy *client.Actor       `json:"createdBy"`
+	CreatedBy *apitype.Actor      `json:"createdBy"`
 	Schedule  string              `json:"schedule,omitempty"` // that has started it
 	Labels    map[string]string   `json:"labels,omitempty"`
-	Parent    *client.ExecRef     `json:"parent"`   // the execution that called the workflow, null for a run that was submitted
+	Parent    *apitype.ExecRef    `json:"parent"`   // the execution that called the workflow, null for a run that was submitted
 	Requires  map[string][]string `json:"requires"` // tags that nodes have to provide, for all steps
 	Steps     map[string]*stepDoc `json:"steps"`    // by id; step 1 is the workflow itself
 }
 
 type stepDoc struct {
-	StepNumber  int                           `json:"stepNumber"`
-	Module      string                        `json:"module"`
-	Target      string                        `json:"target"`
-	ParentID    *string                       `json:"parentId"` // the execution that called it
-	Arguments   []*valueDoc                   `json:"arguments"`
-	CacheConfig *client.Cache                 `json:"cacheConfig"`
-	CacheKey    *string                       `json:"cacheKey"`
-	MemoKey     *string                       `json:"memoKey"`
-	Retries     *client.Retries               `json:"retries"`
-	Recurrent   bool                          `json:"recurrent"`
-	Durable     bool                          `json:"durable,omitempty"`
-	Items       int                           `json:"items,omitempty"` // how many calls it makes, one after the other, if it is a batch of task.map()
-	Item        *client.BatchItem             `json:"item,omitempty"`  // set if it stands for an item that was in a batch before
-	Timeout     int64                         `json:"timeout"`         // of each attempt, ms; 0 = none
-	Requires    map[string][]string           `json:"requires"`        // tags that the node has to provide
-	CreatedAt   int64                         `json:"createdAt"`
-	Executions  map[string]*executionDoc      `json:"executions"`            // by attempt
-	Streams     map[string]client.StreamFacts `json:"streams,omitempty"`     // that it has written, by id
-	Checkpoints map[string]*valueDoc          `json:"checkpoints,omitempty"` // that its next attempt would find, by name
+	StepNumber  int                            `json:"stepNumber"`
+	Module      string                         `json:"module"`
+	Target      string                         `json:"target"`
+	ParentID    *string                        `json:"parentId"` // the execution that called it
+	Arguments   []*valueDoc                    `json:"arguments"`
+	CacheConfig *apitype.Cache                 `json:"cacheConfig"`
+	CacheKey    *string                        `json:"cacheKey"`
+	MemoKey     *string                        `json:"memoKey"`
+	Retries     *apitype.Retries               `json:"retries"`
+	Recurrent   bool                           `json:"recurrent"`
+	Durable     bool                           `json:"durable,omitempty"`
+	Items       int                            `json:"items,omitempty"` // how many calls it makes, one after the other, if it is a batch of task.map()
+	Item        *apitype.BatchItem             `json:"item,omitempty"`  // set if it stands for an item that was in a batch before
+	Timeout     int64                          `json:"timeout"`         // of each attempt, ms; 0 = none
+	Requires    map[string][]string            `json:"requires"`        // tags that the node has to provide
+	CreatedAt   int64                          `json:"createdAt"`
+	Executions  map[string]*executionDoc       `json:"executions"`            // by attempt
+	Streams     map[string]apitype.StreamFacts `json:"streams,omitempty"`     // that it has written, by id
+	Checkpoints map[string]*valueDoc           `json:"checkpoints,omitempty"` // that its next attempt would find, by name
 }
 
 type executionDoc struct {
-	ExecutionID  string                         `json:"executionId"`
-	WorkspaceID  string                         `json:"workspaceId"`
-	Node         *string                        `json:"node"`                  // the name of the node that it was given to
-	SilentSince  *int64                         `json:"silentSince,omitempty"` // since when its node is out of contact
-	CreatedAt    int64                          `json:"createdAt"`
-	CreatedBy    *client.Actor                  `json:"createdBy"`
-	ExecuteAfter *int64                         `json:"executeAfter"` // it does not start before
-	AssignedAt   *int64                         `json:"assignedAt"`   // when a node got it
-	CompletedAt  *int64                         `json:"completedAt"`
-	Groups       map[string]*string             `json:"groups"`       // names of the groups that it has opened, by number
-	Assets       map[string]client.AssetSummary `json:"assets"`       // that it has made, by id
-	Dependencies map[string]any                 `json:"dependencies"` // what it has waited for or looked at, by id
-	Children     []client.Child                 `json:"children"`     // the calls that it has made, in their order
-	Inputs       map[string]inputStatus         `json:"inputs"`       // questions that it has asked, by id
-	Result       any                            `json:"result"`       // null until it has ended
-	Metrics      map[string]any                 `json:"metrics"`      // how its metrics are drawn, by name
+	ExecutionID  string                          `json:"executionId"`
+	WorkspaceID  string                          `json:"workspaceId"`
+	Node         *string                         `json:"node"`                  // the name of the node that it was given to
+	SilentSince  *int64                          `json:"silentSince,omitempty"` // since when its node is out of contact
+	CreatedAt    int64                           `json:"createdAt"`
+	CreatedBy    *apitype.Actor                  `json:"createdBy"`
+	ExecuteAfter *int64                          `json:"executeAfter"` // it does not start before
+	AssignedAt   *int64                          `json:"assignedAt"`   // when a node got it
+	CompletedAt  *int64                          `json:"completedAt"`
+	Groups       map[string]*string              `json:"groups"`       // names of the groups that it has opened, by number
+	Assets       map[string]apitype.AssetSummary `json:"assets"`       // that it has made, by id
+	Dependencies map[string]any                  `json:"dependencies"` // what it has waited for or looked at, by id
+	Children     []apitype.Child                 `json:"children"`     // the calls that it has made, in their order
+	Inputs       map[string]inputStatus          `json:"inputs"`       // questions that it has asked, by id
+	Result       any                             `json:"result"`       // null until it has ended
+	Metrics      map[string]any                  `json:"metrics"`      // how its metrics are drawn, by name
 	// Reason says why no session could take it, or the execution that it waits for, however many slots were free.
 	Reason string `json:"reason,omitempty"`
 	// Deployment is the deployed code that it runs, while that version is kept. Files is the beginning of a digest of the files that its node has of the
 	// module by itself: executions with the same one run the same code.
-	Deployment *client.Deployed `json:"deployment,omitempty"`
-	Files      string           `json:"files,omitempty"`
+	Deployment *apitype.Deployed `json:"deployment,omitempty"`
+	Files      string            `json:"files,omitempty"`
 	// Used is left out until its node has said it.
-	Used *client.Usage `json:"used,omitempty"`
+	Used *apitype.Usage `json:"used,omitempty"`
 	// FailedItems is how many calls of a batch have failed for good. The log names them.
 	FailedItems int `json:"failedItems,omitempty"`
 	// Repair is what the person who has made the attempt has changed.
-	Repair *client.Repair `json:"repair,omitempty"`
+	Repair *apitype.Repair `json:"repair,omitempty"`
 	// Warnings say where a durable run may have repeated or dropped a call.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
 type resultDependency struct {
-	Type      string         `json:"type"`
-	Execution client.ExecRef `json:"execution"`
+	Type      string          `json:"type"`
+	Execution apitype.ExecRef `json:"execution"`
 }
 
 type streamDependency struct {
@@ -171,10 +171,10 @@ func emptyRunDoc(v *state.View, run *state.Run) *runDoc {
 
 func newStepDoc(v *state.View, run seenRun, s *state.Step, why reasons) *stepDoc {
 	doc := &stepDoc{
-		StepNumber: s.Number, Module: s.Module, Target: s.Target, ParentID: client.OrNil(s.Parent), Arguments: []*valueDoc{},
+		StepNumber: s.Number, Module: s.Module, Target: s.Target, ParentID: apitype.OrNil(s.Parent), Arguments: []*valueDoc{},
 		CacheConfig: newCache(s.Cache), CacheKey: keyStart(s.CacheKey), MemoKey: keyStart(s.MemoKey), Retries: newRetries(s.Retries),
 		Timeout: s.Timeout, Requires: requiredTags(v, s.Requires), Recurrent: s.Recurrent, Durable: s.Durable, Items: s.Items, Item: newBatchItem(s), CreatedAt: s.CreatedAt,
-		Executions: map[string]*executionDoc{}, Streams: map[string]client.StreamFacts{},
+		Executions: map[string]*executionDoc{}, Streams: map[string]apitype.StreamFacts{},
 	}
 	for i := range s.Arguments {
 		doc.Arguments = append(doc.Arguments, newValueDoc(v, &s.Arguments[i]))
@@ -199,14 +199,14 @@ func newStepDoc(v *state.View, run seenRun, s *state.Step, why reasons) *stepDoc
 	return doc
 }
 
-func newBatchItem(s *state.Step) *client.BatchItem {
+func newBatchItem(s *state.Step) *apitype.BatchItem {
 	if s.Item == nil {
 		return nil
 	}
-	return &client.BatchItem{Batch: s.Item.Batch, Index: s.Item.Index}
+	return &apitype.BatchItem{Batch: s.Item.Batch, Index: s.Item.Index}
 }
 
-func newCache(c *state.Cache) *client.Cache {
+func newCache(c *state.Cache) *apitype.Cache {
 	if c == nil {
 		return nil
 	}
@@ -214,14 +214,14 @@ func newCache(c *state.Cache) *client.Cache {
 	if !c.All {
 		params, _ = json.Marshal(orEmpty(c.Params)) // never fails
 	}
-	return &client.Cache{Params: params, MaxAge: c.MaxAge, Namespace: client.OrNil(c.Namespace), Version: client.OrNil(c.Version)}
+	return &apitype.Cache{Params: params, MaxAge: c.MaxAge, Namespace: apitype.OrNil(c.Namespace), Version: apitype.OrNil(c.Version)}
 }
 
-func newRetries(r *state.Retries) *client.Retries {
+func newRetries(r *state.Retries) *apitype.Retries {
 	if r == nil {
 		return nil
 	}
-	return &client.Retries{Limit: r.Limit, BackoffMin: r.BackoffMin, BackoffMax: r.BackoffMax}
+	return &apitype.Retries{Limit: r.Limit, BackoffMin: r.BackoffMin, BackoffMax: r.BackoffMax}
 }
 
 func newExecutionDoc(v *state.View, e *state.Execution) *executionDoc {
@@ -229,15 +229,15 @@ func newExecutionDoc(v *state.View, e *state.Execution) *executionDoc {
 		ExecutionID: e.ID().String(), WorkspaceID: e.Workspace, Node: nodeName(v, e.Node), SilentSince: silentSince(v, e), CreatedAt: e.CreatedAt, CreatedBy: newActor(v, e.CreatedBy),
 		ExecuteAfter: timeOrNil(e.ExecuteAfter), AssignedAt: timeOrNil(e.AssignedAt), CompletedAt: timeOrNil(e.CompletedAt),
 		Groups: map[string]*string{}, Assets: assetsOf(v, e.ID()), Dependencies: map[string]any{},
-		Children: []client.Child{}, Inputs: inputsOf(v, e.ID()), Result: newResultDoc(v, e.Result), Metrics: map[string]any{}, Used: usageOf(e), FailedItems: e.FailedItems, Warnings: e.Warnings, Repair: newRepairDoc(e.Repair),
+		Children: []apitype.Child{}, Inputs: inputsOf(v, e.ID()), Result: newResultDoc(v, e.Result), Metrics: map[string]any{}, Used: usageOf(e), FailedItems: e.FailedItems, Warnings: e.Warnings, Repair: newRepairDoc(e.Repair),
 	}
 	if by, version := v.DeployedAs(e.Workspace, e.Code); version != nil {
-		doc.Deployment = &client.Deployed{Name: by.Name, Version: version.Number, By: version.By, At: version.At}
+		doc.Deployment = &apitype.Deployed{Name: by.Name, Version: version.Number, By: version.By, At: version.At}
 	} else if e.Code == "" && e.Node != "" {
 		doc.Files = e.Files[:min(len(e.Files), 10)]
 	}
 	for g := range v.Groups(e.ID()) {
-		doc.Groups[strconv.Itoa(g.ID)] = client.OrNil(g.Name)
+		doc.Groups[strconv.Itoa(g.ID)] = apitype.OrNil(g.Name)
 	}
 	for d := range v.Dependencies(e.ID()) {
 		doc.Dependencies[d.On] = newDependency(v, d)
@@ -248,25 +248,25 @@ func newExecutionDoc(v *state.View, e *state.Execution) *executionDoc {
 
 // newChildDocs lists what an execution called, in the order of its calls: the steps that it made, and, each once, those
 // that were there already.
-func newChildDocs(v *state.View, parent state.ExecutionID) []client.Child {
+func newChildDocs(v *state.View, parent state.ExecutionID) []apitype.Child {
 	type call struct {
 		request int64
-		doc     client.Child
+		doc     apitype.Child
 	}
 	var calls []call
 	for c := range v.Children(parent) {
-		calls = append(calls, call{c.Request, client.Child{StepID: c.ID().String(), Attempt: 1, GroupID: c.Group}})
+		calls = append(calls, call{c.Request, apitype.Child{StepID: c.ID().String(), Attempt: 1, GroupID: c.Group}})
 	}
 	made := len(calls)
 	for h := range v.Hits(parent) {
 		if id, ok := state.ParseExecutionID(h.Execution); ok {
-			calls = append(calls, call{h.Request, client.Child{StepID: id.StepID().String(), Attempt: id.Attempt, GroupID: h.Group}})
+			calls = append(calls, call{h.Request, apitype.Child{StepID: id.StepID().String(), Attempt: id.Attempt, GroupID: h.Group}})
 		}
 	}
 	if len(calls) > made {
 		slices.SortFunc(calls, func(a, b call) int { return cmp.Compare(a.request, b.request) })
 	}
-	docs, seen := []client.Child{}, map[string]bool{}
+	docs, seen := []apitype.Child{}, map[string]bool{}
 	for _, c := range calls {
 		name := c.doc.StepID + ":" + strconv.Itoa(c.doc.Attempt)
 		if len(calls) > made && seen[name] {
@@ -280,7 +280,7 @@ func newChildDocs(v *state.View, parent state.ExecutionID) []client.Child {
 
 // keyStart is as much of a key as is shown.
 func keyStart(key string) *string {
-	return client.OrNil(key[:min(len(key), 10)])
+	return apitype.OrNil(key[:min(len(key), 10)])
 }
 
 // nodeName is the name of the node with an id, nil for no id.

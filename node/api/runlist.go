@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -157,8 +157,8 @@ func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) error {
 }
 
 // newRunsPage lists the runs of a filter, newest first, together with the archived ones.
-func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.Run, waiting waiting) client.RunPage {
-	page := client.RunPage{Runs: []client.RunSummary{}}
+func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.Run, waiting waiting) apitype.RunPage {
+	page := apitype.RunPage{Runs: []apitype.RunSummary{}}
 	for _, p := range archived {
 		page.Runs = append(page.Runs, summaryOf(p))
 	}
@@ -185,7 +185,7 @@ func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.
 		}
 		page.Runs = append(page.Runs, summary)
 	}
-	slices.SortFunc(page.Runs, func(a, b client.RunSummary) int {
+	slices.SortFunc(page.Runs, func(a, b apitype.RunSummary) int {
 		return cmp.Or(cmp.Compare(b.CreatedAt, a.CreatedAt), cmp.Compare(b.RunID, a.RunID))
 	})
 	if len(page.Runs) > limit {
@@ -206,12 +206,12 @@ func startsAt(e *state.Execution) int64 {
 }
 
 // countHours counts the runs of the last hours by their status. Of the filter, only the workflow matters.
-func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter, hours int, waiting waiting) ([]client.Hour, error) {
+func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter, hours int, waiting waiting) ([]apitype.Hour, error) {
 	now := max(time.Now().UnixMilli(), v.Time())
 	first := now - now%hour - int64(hours-1)*hour
-	out := make([]client.Hour, hours)
+	out := make([]apitype.Hour, hours)
 	for i := range out {
-		out[i] = client.Hour{At: first + int64(i)*hour, Counts: map[string]int{}}
+		out[i] = apitype.Hour{At: first + int64(i)*hour, Counts: map[string]int{}}
 	}
 	count := func(createdAt int64, status string) {
 		out[min((createdAt-first)/hour, int64(hours-1))].Counts[status]++

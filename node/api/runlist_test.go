@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/google/go-cmp/cmp"
@@ -61,7 +61,7 @@ func TestRunsAreSelected(t *testing.T) {
 		"&limit=1&status=failed&until=2&hours": "abandoned",
 	} {
 		rep := ask(s, "GET", "/api/runs?workspaceId="+w+query, "")
-		var page client.RunPage
+		var page apitype.RunPage
 		if err := json.Unmarshal(rep.Body.Bytes(), &page); err != nil || rep.Code != 200 {
 			t.Fatalf("%s: %d %s", query, rep.Code, rep.Body)
 		}
@@ -78,7 +78,7 @@ func TestRunsAreSelected(t *testing.T) {
 func TestRunsSayWhatMatters(t *testing.T) {
 	t.Parallel()
 	_, s, w, names := severalRuns(t)
-	var page client.RunPage
+	var page apitype.RunPage
 	if err := json.Unmarshal(ask(s, "GET", "/api/runs?hours=2&status=failed,completed,waiting&workspaceId="+w, "").Body.Bytes(), &page); err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +110,7 @@ func TestRerunAt(t *testing.T) {
 			m.must(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: id + ":1"})
 		}
 	}
-	var page client.RunPage
+	var page apitype.RunPage
 	if err := json.Unmarshal(ask(s, "GET", "/api/runs?workflow=forecast&workspaceId="+w, "").Body.Bytes(), &page); err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func TestRunsNameTheirParent(t *testing.T) {
 	caller := m.submit(w, "shop", "ship")
 	m.must(&scheduler.SubmitStep{Session: "s1", Parent: caller.ExecutionID, Number: 1, Module: "shop", Target: "bill", Type: state.TypeWorkflow})
 	m.archive.runs = []archive.Run{{Run: "Rold", Module: "shop", Target: "old", CreatedAt: 1, CompletedAt: 9, Outcome: "value", Brief: archive.Brief{Parent: "Rolder"}}}
-	var page client.RunPage
+	var page apitype.RunPage
 	if err := json.Unmarshal(ask(s, "GET", "/api/runs?workspaceId="+w, "").Body.Bytes(), &page); err != nil {
 		t.Fatal(err)
 	}
@@ -153,11 +153,11 @@ func TestRunsNameTheirParent(t *testing.T) {
 func TestWorkflowSummaries(t *testing.T) {
 	t.Parallel()
 	m, s, w, names := severalRuns(t)
-	m.register(w, "sales", map[string]client.Definition{"forecast": {Instruction: ptr("Predicts sales.\n\nSlowly.")}, "never": {}})
+	m.register(w, "sales", map[string]apitype.Definition{"forecast": {Instruction: ptr("Predicts sales.\n\nSlowly.")}, "never": {}})
 	for range 40 {
 		m.archive.runs = append(m.archive.runs, archive.Run{Run: "Rolder", Module: "sales", Target: "forecast", CreatedAt: 0, CompletedAt: 5, Outcome: "value"})
 	}
-	var doc map[string]client.WorkflowSummary
+	var doc map[string]apitype.WorkflowSummary
 	if err := json.Unmarshal(ask(s, "GET", "/topics/workspaces/"+w+"/workflows", "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}

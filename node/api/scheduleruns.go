@@ -4,13 +4,13 @@ import (
 	"context"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 )
 
 // addStatuses says how the runs of a schedule stand. Most have been archived, and each of these may need a file of its own, so the caller decides whether
 // to look for all of them or only for the newest run.
-func (s *Server) addStatuses(ctx context.Context, v *state.View, row *state.Schedule, past []client.ScheduleOutcome, waiting waiting, all bool) {
+func (s *Server) addStatuses(ctx context.Context, v *state.View, row *state.Schedule, past []apitype.ScheduleOutcome, waiting waiting, all bool) {
 	for i, o := range row.Past {
 		if o.Run == "" {
 			continue
@@ -21,7 +21,7 @@ func (s *Server) addStatuses(ctx context.Context, v *state.View, row *state.Sche
 		} else if all || i == len(row.Past)-1 {
 			q := archive.Query{Workspace: row.Workspace, Module: row.Plan.Module, Target: row.Plan.Target}
 			if run := s.archivedRun(ctx, v, q, o.Run, o.DecidedAt); run != nil {
-				past[i].Status = client.OrNil(statusOf(run.Outcome))
+				past[i].Status = apitype.OrNil(statusOf(run.Outcome))
 			}
 		}
 	}

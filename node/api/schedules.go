@@ -11,7 +11,7 @@ import (
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -46,9 +46,9 @@ type scheduleDoc struct {
 	Next    *int64  `json:"next"`
 	Waiting []int64 `json:"waiting"`
 	// Past are the latest outcomes of due times, the newest last.
-	Past []client.ScheduleOutcome `json:"past"`
+	Past []apitype.ScheduleOutcome `json:"past"`
 	// Stranded is its latest run, if that waits for something that no node has.
-	Stranded *client.StrandedRun `json:"stranded"`
+	Stranded *apitype.StrandedRun `json:"stranded"`
 	// Each says how far a backfill is, which has values instead of due times.
 	Each *eachDoc `json:"each,omitempty"`
 }
@@ -99,9 +99,9 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request) error {
 
 func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) scheduleDoc {
 	p := s.Plan
-	doc := scheduleDoc{Module: p.Module, Target: p.Target, Arguments: []*valueDoc{}, Requires: tags(p.Requires), Cron: client.OrNil(p.Cron), Every: timeOrNil(p.Every),
-		Timezone: cmp.Or(p.Zone, "UTC"), Overlap: p.Overlap, CatchUp: json.RawMessage(strconv.FormatInt(p.CatchUp, 10)), Jitter: p.Jitter, Priority: p.Priority, Labels: p.Labels, Declared: s.Declared, Paused: s.Paused, Reason: client.OrNil(s.Reason), PausedAt: s.PausedAt, PausedBy: s.PausedBy,
-		Waiting: orEmpty(s.Waiting), Past: []client.ScheduleOutcome{}, Each: newEachDoc(s)}
+	doc := scheduleDoc{Module: p.Module, Target: p.Target, Arguments: []*valueDoc{}, Requires: tags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: timeOrNil(p.Every),
+		Timezone: cmp.Or(p.Zone, "UTC"), Overlap: p.Overlap, CatchUp: json.RawMessage(strconv.FormatInt(p.CatchUp, 10)), Jitter: p.Jitter, Priority: p.Priority, Labels: p.Labels, Declared: s.Declared, Paused: s.Paused, Reason: apitype.OrNil(s.Reason), PausedAt: s.PausedAt, PausedBy: s.PausedBy,
+		Waiting: orEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newEachDoc(s)}
 	if p.Each != nil {
 		doc.Waiting = []int64{} // they are no times
 	}
@@ -118,10 +118,10 @@ func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) schedu
 		doc.Arguments = append(doc.Arguments, newValueDoc(v, &p.Arguments[i]))
 	}
 	if _, reason := why.StrandedRun(s); reason != "" {
-		doc.Stranded = &client.StrandedRun{RunID: s.Runs[len(s.Runs)-1], Reason: reason}
+		doc.Stranded = &apitype.StrandedRun{RunID: s.Runs[len(s.Runs)-1], Reason: reason}
 	}
 	for _, o := range s.Past {
-		doc.Past = append(doc.Past, client.ScheduleOutcome{At: o.At, Before: timeOrNil(o.Before), RunID: client.OrNil(o.Run), Skipped: client.OrNil(o.Skipped)})
+		doc.Past = append(doc.Past, apitype.ScheduleOutcome{At: o.At, Before: timeOrNil(o.Before), RunID: apitype.OrNil(o.Run), Skipped: apitype.OrNil(o.Skipped)})
 	}
 	return doc
 }

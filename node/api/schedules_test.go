@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/google/go-cmp/cmp"
 )
@@ -17,8 +17,8 @@ func TestScheduleLife(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
 	s, w := m.server(nil)
-	m.register(w, "shop", map[string]client.Definition{"report": {Parameters: []client.Parameter{{Name: "day"}}},
-		"pay": {Parameters: []client.Parameter{{Name: "to"}, {Name: "amount", Schema: json.RawMessage(`{"title":"a decimal number","type":["number","string"]}`)}}}})
+	m.register(w, "shop", map[string]apitype.Definition{"report": {Parameters: []apitype.Parameter{{Name: "day"}}},
+		"pay": {Parameters: []apitype.Parameter{{Name: "to"}, {Name: "amount", Schema: json.RawMessage(`{"title":"a decimal number","type":["number","string"]}`)}}}})
 	this := `{"workspaceId":"` + w + `","name":"nightly"`
 	schedules := func() (doc map[string]scheduleDoc) {
 		t.Helper()
@@ -86,7 +86,7 @@ func TestScheduleRefusals(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
 	s, w := m.server(nil)
-	m.register(w, "shop", map[string]client.Definition{"report": {}, "sum": {Parameters: []client.Parameter{{Name: "a"}}}})
+	m.register(w, "shop", map[string]apitype.Definition{"report": {}, "sum": {Parameters: []apitype.Parameter{{Name: "a"}}}})
 	this := `{"workspaceId":"` + w + `","name":"nightly","module":"shop","target":"report","arguments":[]`
 	for _, c := range []struct{ body, code, message string }{
 		{`{}`, "bad_request", ""},
@@ -99,7 +99,7 @@ func TestScheduleRefusals(t *testing.T) {
 		{strings.NewReplacer("report", "sum", "[]", `[["value","{\"data\":1,\"exact\":\"gASILg==\"}"]]`).Replace(this) + `,"cron":"@daily"}`, "bad_request", "are plain values"},
 	} {
 		rep := ask(s, "POST", "/api/create_schedule", c.body)
-		var refused Error
+		var refused apitype.Error
 		if err := json.Unmarshal(rep.Body.Bytes(), &refused); err != nil || refused.Code != c.code || !strings.Contains(refused.Message, c.message) {
 			t.Errorf("%s is answered with %s", c.body, rep.Body)
 		}
@@ -155,7 +155,7 @@ func TestDueTimes(t *testing.T) {
 	t.Parallel()
 	m := clocked(t) // on December 31, "seldom" would be due too
 	s, w := m.server(nil)
-	m.register(w, "shop", map[string]client.Definition{"report": {}})
+	m.register(w, "shop", map[string]apitype.Definition{"report": {}})
 	for name, when := range map[string]string{"often": `"every":60000`, "nightly": `"cron":"0 2 * * *"`, "seldom": `"cron":"0 2 1 1 *"`, "off": `"every":60000,"paused":true`} {
 		changed(t, s, "create_schedule", `{"workspaceId":"`+w+`","name":"`+name+`","module":"shop","target":"report",`+when+`}`)
 	}

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -37,12 +37,12 @@ func (s *Server) secrets(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func newSecretsDoc(v *state.View, workspace string, opens func([]byte) bool) map[string]client.Secret {
-	doc := map[string]client.Secret{}
+func newSecretsDoc(v *state.View, workspace string, opens func([]byte) bool) map[string]apitype.Secret {
+	doc := map[string]apitype.Secret{}
 	for w := range v.Lineage(workspace) {
 		for secret := range v.Secrets(w.ID) {
 			if _, nearer := doc[secret.Name]; !nearer {
-				doc[secret.Name] = client.Secret{WorkspaceID: w.ID, SetAt: secret.SetAt, SetBy: client.OrNil(secret.SetBy), Locked: !opens(secret.Sealed)}
+				doc[secret.Name] = apitype.Secret{WorkspaceID: w.ID, SetAt: secret.SetAt, SetBy: apitype.OrNil(secret.SetBy), Locked: !opens(secret.Sealed)}
 			}
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -21,7 +21,7 @@ func TestSecretsAreNeverTold(t *testing.T) {
 	changed(t, s, "set_secret", `{"workspaceId":"`+derived+`","name":"KEY","value":"`+canary+`2"}`)
 
 	answer := ask(s, "GET", "/topics/workspaces/"+derived+"/secrets", "")
-	var doc map[string]client.Secret
+	var doc map[string]apitype.Secret
 	if err := json.Unmarshal(answer.Body.Bytes(), &doc); err != nil {
 		t.Fatal(answer.Body)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/api/audit"
-	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/api/openid"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
 )
@@ -44,9 +44,9 @@ type Config struct {
 	// AttachWorker serves the connection of an agent-only process until it or ctx ends.
 	AttachWorker func(ctx context.Context, project string, conn *websocket.Conn)
 	// Trace gives the stages of an execution that this node remembers.
-	Trace func(execution string) []client.TraceEvent
+	Trace func(execution string) []apitype.TraceEvent
 	// Backup writes a backup; an error before the first byte is a refusal.
-	Backup func(ctx context.Context, w io.Writer, q BackupQuery) error
+	Backup func(ctx context.Context, w io.Writer, q apitype.BackupQuery) error
 	// ReplaceSecret gives the mesh another secret, and returns its new first token if there was one.
 	ReplaceSecret func(ctx context.Context) (string, error)
 
@@ -146,7 +146,7 @@ func (s *Server) lasting(r *http.Request) (ctx context.Context, done func(), err
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stop.Err() != nil {
-		return nil, nil, &Error{Code: scheduler.CodeUnavailable, Message: "this node is stopping", Hint: "try again, or ask another node"}
+		return nil, nil, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "this node is stopping", Hint: "try again, or ask another node"}
 	}
 	s.open.Add(1)
 	ctx, cancel := context.WithCancel(r.Context())

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -29,13 +29,13 @@ func (s *Server) sessions(w http.ResponseWriter, r *http.Request) error {
 
 // newSessionsDoc lists the sessions that are not lost. One is connected as far as its node is
 // alive; a worker's counts as connected until it was not heard of for ten seconds.
-func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[string]client.Session {
-	doc, stock, byID := map[string]client.Session{}, scheduler.NewStock(v), scheduler.NodesByID(v)
+func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[string]apitype.Session {
+	doc, stock, byID := map[string]apitype.Session{}, scheduler.NewStock(v), scheduler.NodesByID(v)
 	for s := range v.SessionsByWorkspace(workspace) {
 		if s.State == state.SessionLost {
 			continue
 		}
-		entry := client.Session{Connected: s.SilentSince == 0 && (alive[s.Node] || strings.HasPrefix(s.Node, scheduler.WorkerPrefix)), SilentSince: timeOrNil(s.SilentSince), Concurrency: s.Slots,
+		entry := apitype.Session{Connected: s.SilentSince == 0 && (alive[s.Node] || strings.HasPrefix(s.Node, scheduler.WorkerPrefix)), SilentSince: timeOrNil(s.SilentSince), Concurrency: s.Slots,
 			Node: s.NodeName, Targets: map[string][]string{}, Provides: tags(s.Provides), Accepts: tags(s.Accepts), Resources: ResourcesOf(s, stock)}
 		if byID && !strings.HasPrefix(s.Node, scheduler.WorkerPrefix) {
 			entry.NodeID = s.Node
@@ -63,11 +63,11 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 }
 
 // ResourcesOf gives those of a session by name.
-func ResourcesOf(s *state.Session, stock scheduler.Stock) map[string]client.ResourceUse {
-	all := map[string]client.ResourceUse{}
+func ResourcesOf(s *state.Session, stock scheduler.Stock) map[string]apitype.ResourceUse {
+	all := map[string]apitype.ResourceUse{}
 	for name, n := range s.Resources {
 		if n > 0 {
-			all[name] = client.ResourceUse{Has: float64(n) / state.One, Used: float64(stock.Used(s.ID, name)) / state.One}
+			all[name] = apitype.ResourceUse{Has: float64(n) / state.One, Used: float64(stock.Used(s.ID, name)) / state.One}
 		}
 	}
 	if memory, has := all[state.ResourceMemory]; has {

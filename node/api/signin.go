@@ -18,6 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/api/openid"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -66,7 +67,7 @@ func (s *Server) startLogin(w http.ResponseWriter, r *http.Request) error {
 	}
 	page, err := s.providers.Page(ctx, login)
 	if err != nil {
-		return badLogin(w, r, &Error{Code: scheduler.CodeUnavailable, Message: "the login cannot begin: " + err.Error(), Hint: "try again, or at another node"})
+		return badLogin(w, r, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the login cannot begin: " + err.Error(), Hint: "try again, or at another node"})
 	}
 	http.SetCookie(w, signinCookie(id+"."+secret+"."+at, int(signinTime/time.Second)))
 	http.Redirect(w, r, page, http.StatusSeeOther)
@@ -86,7 +87,7 @@ func (s *Server) signin(ctx context.Context, r *http.Request, id, secret, at str
 	case err != nil:
 		return nil, login, err
 	case i == nil || i.ClientID == "" || !s.NeedsToken:
-		return nil, login, &Error{Code: scheduler.CodeNotFound, Message: "nobody can log in this way", Hint: "begin again at the page of this node"}
+		return nil, login, &apitype.Error{Code: scheduler.CodeNotFound, Message: "nobody can log in this way", Hint: "begin again at the page of this node"}
 	}
 	login = openid.Login{Issuer: i.URL, ClientID: i.ClientID, Return: "https://" + r.Host + strings.TrimSuffix(at, "/") + loginReturn, Secret: secret}
 	if len(i.ClientSecret) > 0 {
@@ -127,7 +128,7 @@ func (s *Server) finishLogin(w http.ResponseWriter, r *http.Request) error {
 // returned tells which user has come back from a provider, and the path of the page.
 func (s *Server) returned(ctx context.Context, r *http.Request) (i *state.Issuer, by scheduler.Principal, at string, err error) {
 	refuse := func(format string, args ...any) error {
-		return &Error{Code: scheduler.CodeBadRequest, Message: "the login failed: " + fmt.Sprintf(format, args...), Hint: "begin again at the page of this node"}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the login failed: " + fmt.Sprintf(format, args...), Hint: "begin again at the page of this node"}
 	}
 	cookie, err := r.Cookie(signinCookie("", 0).Name)
 	if err != nil {

@@ -5,13 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // TestBadLogin: a person reads whole sentences, also if nothing is known that would help.
 func TestBadLogin(t *testing.T) {
 	t.Parallel()
-	for want, e := range map[string]*Error{
+	for want, e := range map[string]*apitype.Error{
 		"<p>A &lt;b&gt; is wrong. Try again. </p>": {Code: scheduler.CodeUnavailable, Message: "a <b> is wrong", Hint: "try again"},
 		"<p>It is wrong. </p>":                     {Code: scheduler.CodeUnavailable, Message: "it is wrong"},
 	} {

@@ -6,20 +6,13 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/text/suggest"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Missing is what the nodes of a workspace know of a workflow that is not registered.
-type Missing struct {
-	Importing string // who still imports its module, or is about to register what it found there
-	Plain     bool   // it is a function without a decorator
-	Served    bool   // nodes serve the module, or the package that it lies in
-	Stale     bool   // one of these reads changed code only when it starts
-}
-
-// hint says what to do about it, "" if nothing is known.
-func (m Missing) hint(module, target string) string {
+// missingHint returns advice about a workflow that is not registered, or "" if there is none.
+func missingHint(m apitype.MissingWorkflow, module, target string) string {
 	switch {
 	case m.Plain:
 		return fmt.Sprintf("%s is an ordinary function there: write @workflow above it", target)
@@ -32,13 +25,13 @@ func (m Missing) hint(module, target string) string {
 }
 
 // noWorkflow refuses a workflow that does not exist, or not yet: clients then try again.
-func (s *Server) noWorkflow(v *state.View, workspace, module, target string) *Error {
+func (s *Server) noWorkflow(v *state.View, workspace, module, target string) *apitype.Error {
 	missing := s.Modules.Missing(v, state.Class{Workspace: workspace, Module: module, Target: target, Type: state.TypeWorkflow})
 	if missing.Importing == "" {
 		missing.Importing = beginningWorker(v, workspace)
 	}
 	if missing.Importing != "" {
-		return &Error{Code: CodeImporting, Message: fmt.Sprintf("%s still imports the module %s", missing.Importing, module), Hint: "try again in a moment"}
+		return &apitype.Error{Code: apitype.CodeImporting, Message: fmt.Sprintf("%s still imports the module %s", missing.Importing, module), Hint: "try again in a moment"}
 	}
 	refusal := notFound("workflow", module+"/"+target)
 	for s := range v.SessionsByWorkspace(workspace) {
@@ -51,7 +44,7 @@ func (s *Server) noWorkflow(v *state.View, workspace, module, target string) *Er
 		missing.Served = missing.Served || f.Module == module // perhaps by a worker
 	}
 	meant, sure := similarWorkflow(v, workspace, module, target)
-	refusal.Hint = missing.hint(module, target)
+	refusal.Hint = missingHint(missing, module, target)
 	if meant != "" && !missing.Plain && (sure || refusal.Hint == "") {
 		refusal.Hint = "did you mean " + meant + "?"
 	} else if meant != "" && !missing.Plain {

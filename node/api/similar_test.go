@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -13,9 +13,9 @@ func TestWhatWasMeant(t *testing.T) {
 	m := newMemory(t)
 	s, w := m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("shop.flows", "ship"), taskTarget("shop.steps", "clean"))
-	m.register(w, "late", map[string]client.Definition{"ship": {}})
-	m.register(w, "shop.flows", map[string]client.Definition{"ship": {}, "refund": {}})
-	m.modules.missing = map[string]Missing{"shop.flows": {Served: true}, "old": {Served: true, Stale: true}, "shop.deco": {Served: true, Plain: true}}
+	m.register(w, "late", map[string]apitype.Definition{"ship": {}})
+	m.register(w, "shop.flows", map[string]apitype.Definition{"ship": {}, "refund": {}})
+	m.modules.missing = map[string]apitype.MissingWorkflow{"shop.flows": {Served: true}, "old": {Served: true, Stale: true}, "shop.deco": {Served: true, Plain: true}}
 	for name, want := range map[string]string{
 		"shop.flows/shpi": "did you mean shop.flows/ship?", "shop.flow/refund": "did you mean shop.flows/refund?",
 		"shop/ship": "did you mean shop.flows/ship?", "warehouse/ship": "no node serves the module warehouse: deploy it, or start one with --repo warehouse; or did you mean late/ship?", "shop.steps/clean": "it is a task, and only workflows can be started",
@@ -32,7 +32,7 @@ func TestWhatWasMeant(t *testing.T) {
 	if rep := ask(s, "GET", "/topics/workspaces/"+w+"/workflows/shop.flows/shpi", ""); rep.Code != 404 {
 		t.Errorf("%d %s", rep.Code, rep.Body)
 	}
-	m.modules.missing = map[string]Missing{"shop.late": {Importing: "the node alpha"}}
+	m.modules.missing = map[string]apitype.MissingWorkflow{"shop.late": {Importing: "the node alpha"}}
 	if rep := ask(s, "GET", "/topics/workspaces/"+w+"/workflows/shop.late/ship", ""); rep.Code != 503 || !strings.Contains(rep.Body.String(), "the node alpha still imports the module shop.late") {
 		t.Errorf("%d %s", rep.Code, rep.Body)
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -37,10 +37,10 @@ type stepsDoc struct {
 
 type runFacts struct {
 	CreatedAt int64               `json:"createdAt"`
-	CreatedBy *client.Actor       `json:"createdBy"`
+	CreatedBy *apitype.Actor      `json:"createdBy"`
 	Schedule  string              `json:"schedule,omitempty"`
 	Labels    map[string]string   `json:"labels,omitempty"`
-	Parent    *client.ExecRef     `json:"parent"`   // the execution that called the workflow, null for a run that was submitted
+	Parent    *apitype.ExecRef    `json:"parent"`   // the execution that called the workflow, null for a run that was submitted
 	Requires  map[string][]string `json:"requires"` // tags that nodes have to provide, for all steps
 	// Resumes says that step 1, if it is run again, takes the results of the steps that have succeeded: the run is durable, or memoised.
 	Resumes bool `json:"resumes"`
@@ -52,16 +52,16 @@ type shortStep struct {
 	Module string `json:"module"`
 	Target string `json:"target"`
 	// Arguments are those of the call, in short: `30, "eu"`. A batch has none.
-	Arguments string            `json:"arguments,omitempty"`
-	Parent    int               `json:"parent,omitempty"`   // the number of the step that called it
-	RerunAt   int64             `json:"rerunAt,omitempty"`  // of step 1: when a person has last run the workflow again, ms
-	RerunBy   string            `json:"rerunBy,omitempty"`  // who that was
-	WaitedMs  int64             `json:"waitedMs,omitempty"` // of step 1: for how long nothing of the run was done, as in the list of runs
-	Items     int               `json:"items,omitempty"`    // how many calls it makes, one after the other, if it is a batch of task.map()
-	Item      *client.BatchItem `json:"item,omitempty"`     // set if it stands for an item that was in a batch before
-	Replaces  int               `json:"replaces,omitempty"` // the number of a failed step for the same call, which a rerun has made again
-	Uses      []int             `json:"uses,omitempty"`     // the numbers of steps whose results are among its arguments, at most 100
-	Attempts  []shortAttempt    `json:"attempts"`           // the latest one last
+	Arguments string             `json:"arguments,omitempty"`
+	Parent    int                `json:"parent,omitempty"`   // the number of the step that called it
+	RerunAt   int64              `json:"rerunAt,omitempty"`  // of step 1: when a person has last run the workflow again, ms
+	RerunBy   string             `json:"rerunBy,omitempty"`  // who that was
+	WaitedMs  int64              `json:"waitedMs,omitempty"` // of step 1: for how long nothing of the run was done, as in the list of runs
+	Items     int                `json:"items,omitempty"`    // how many calls it makes, one after the other, if it is a batch of task.map()
+	Item      *apitype.BatchItem `json:"item,omitempty"`     // set if it stands for an item that was in a batch before
+	Replaces  int                `json:"replaces,omitempty"` // the number of a failed step for the same call, which a rerun has made again
+	Uses      []int              `json:"uses,omitempty"`     // the numbers of steps whose results are among its arguments, at most 100
+	Attempts  []shortAttempt     `json:"attempts"`           // the latest one last
 	// Streams that it writes, by id: open, paused, or why they have ended.
 	Streams map[string]string `json:"streams,omitempty"`
 }
@@ -82,19 +82,19 @@ type shortAttempt struct {
 	By          string      `json:"by,omitempty"`          // who had the step run again
 	FailedItems int         `json:"failedItems,omitempty"` // calls of a batch that have failed for good
 	// Repair is what that person has changed.
-	Repair *client.Repair `json:"repair,omitempty"`
+	Repair *apitype.Repair `json:"repair,omitempty"`
 	// Warnings say where a durable run may have repeated or dropped a call.
 	Warnings []string `json:"warnings,omitempty"`
 	// Answered are its questions that people have answered or dismissed.
 	Answered []answeredInput `json:"answered,omitempty"`
 
-	Assets map[string]client.AssetSummary `json:"assets,omitempty"` // the files that it has kept, by the id of the asset
+	Assets map[string]apitype.AssetSummary `json:"assets,omitempty"` // the files that it has kept, by the id of the asset
 }
 
 type shortError struct {
-	Type    string        `json:"type"`
-	Message string        `json:"message"`         // its beginning
-	Frame   *client.Frame `json:"frame,omitempty"` // where it was raised: the last line of the user's own code, if there is one
+	Type    string         `json:"type"`
+	Message string         `json:"message"`         // its beginning
+	Frame   *apitype.Frame `json:"frame,omitempty"` // where it was raised: the last line of the user's own code, if there is one
 }
 
 // steps answers with the steps of a run in short form, or streams them.
@@ -295,11 +295,11 @@ func newShortError(e *state.Error) *shortError {
 		return nil
 	}
 	doc := &shortError{Type: e.Type, Message: cut(e.Message)}
-	frames := make([]client.Frame, len(e.Frames))
+	frames := make([]apitype.Frame, len(e.Frames))
 	for i, f := range e.Frames {
-		frames[i] = client.Frame{File: f.File, Line: f.Line, Name: client.OrNil(f.Name), Code: client.OrNil(f.Code)}
+		frames[i] = apitype.Frame{File: f.File, Line: f.Line, Name: apitype.OrNil(f.Name), Code: apitype.OrNil(f.Code)}
 	}
-	if doc.Frame = client.Raised(frames); doc.Frame != nil && doc.Frame.Code != nil {
+	if doc.Frame = apitype.Raised(frames); doc.Frame != nil && doc.Frame.Code != nil {
 		*doc.Frame.Code = cut(*doc.Frame.Code)
 	}
 	return doc

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/google/go-cmp/cmp"
@@ -92,7 +92,7 @@ func TestStepsInShortSayWhatTheyUse(t *testing.T) {
 		t.Error(diff)
 	}
 	name := "plot"
-	if diff := cmp.Diff(map[string]client.AssetSummary{asset: {Name: &name, TotalCount: 2, TotalSize: 9}}, doc.Steps["2"].Attempts[0].Assets); diff != "" {
+	if diff := cmp.Diff(map[string]apitype.AssetSummary{asset: {Name: &name, TotalCount: 2, TotalSize: 9}}, doc.Steps["2"].Attempts[0].Assets); diff != "" {
 		t.Error(diff)
 	}
 	if p := doc.Run.Priority; p == nil || *p != 0 {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -41,7 +42,7 @@ func (s *streams) enter(client string) (leave func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	refused := func(n int, whose string) error {
-		return &Error{Code: scheduler.CodeOverloaded, Message: fmt.Sprintf("%d live streams%s are open at this node, which is the most that it allows", n, whose),
+		return &apitype.Error{Code: scheduler.CodeOverloaded, Message: fmt.Sprintf("%d live streams%s are open at this node, which is the most that it allows", n, whose),
 			Hint: "close some of them, or ask another node"}
 	}
 	switch {

@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-func newStreamFacts(v *state.View, s *state.Stream) client.StreamFacts {
-	return client.StreamFacts{State: streamState(s), Length: v.Length(s.ID())}
+func newStreamFacts(v *state.View, s *state.Stream) apitype.StreamFacts {
+	return apitype.StreamFacts{State: streamState(s), Length: v.Length(s.ID())}
 }
 
 func streamState(s *state.Stream) string {
@@ -26,11 +26,11 @@ func streamState(s *state.Stream) string {
 
 // streamDoc shows a stream with some of its items.
 type streamDoc struct {
-	client.StreamFacts
-	Writer client.ExecRef  `json:"writer"` // the execution that writes it, or wrote it last
-	Error  *client.Failure `json:"error"`  // what the task has raised
-	First  int64           `json:"first"`  // the number of the first of items
-	Items  []*valueDoc     `json:"items"`
+	apitype.StreamFacts
+	Writer apitype.ExecRef  `json:"writer"` // the execution that writes it, or wrote it last
+	Error  *apitype.Failure `json:"error"`  // what the task has raised
+	First  int64            `json:"first"`  // the number of the first of items
+	Items  []*valueDoc      `json:"items"`
 }
 
 // shownItems is how many items the document of a stream has.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/google/go-cmp/cmp"
 )
@@ -108,7 +108,7 @@ func TestStepsShowStreams(t *testing.T) {
 		if err := json.Unmarshal(ask(s, "GET", path+"/1", "").Body.Bytes(), &doc); err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(map[string]client.StreamFacts{a.RunID + ":1_0": {State: "complete", Length: 1}, a.RunID + ":1_1": {State: "open", Length: 0}}, doc.Streams); diff != "" {
+		if diff := cmp.Diff(map[string]apitype.StreamFacts{a.RunID + ":1_0": {State: "complete", Length: 1}, a.RunID + ":1_1": {State: "open", Length: 0}}, doc.Streams); diff != "" {
 			t.Error(diff)
 		}
 		if len(doc.Checkpoints) != 1 || string(doc.Checkpoints["page"].Data) != "7" {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -55,7 +56,7 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request) error {
 	by := PrincipalOf(r.Context())
 	for _, a := range arguments {
 		if a.runsCode() && !by.Allows(scheduler.RoleWorker) {
-			return &Error{Code: scheduler.CodeForbidden, Message: "an argument is a Python object, which can run any code where it is read: this needs the role worker, and " + by.String() + " has the role " + by.Role,
+			return &apitype.Error{Code: scheduler.CodeForbidden, Message: "an argument is a Python object, which can run any code where it is read: this needs the role worker, and " + by.String() + " has the role " + by.Role,
 				Hint: "give numbers, texts, lists and dicts, or use a token with the role worker"}
 		}
 		v, err := s.store(r.Context(), a)

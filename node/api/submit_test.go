@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
@@ -136,7 +136,7 @@ func TestSubmitDeferred(t *testing.T) {
 	if got := result(); !strings.HasPrefix(got, ref+`{"type":"cancelled"`) {
 		t.Error(got)
 	}
-	var page client.RunPage
+	var page apitype.RunPage
 	_ = json.Unmarshal(ask(s, "GET", "/api/runs?workspaceId="+w, "").Body.Bytes(), &page)
 	if len(page.Runs) != 2 || page.Runs[0].Status != "cancelled" || page.Runs[1].Status != "cancelled" || page.Runs[1].CompletedAt == nil {
 		t.Errorf("%+v", page.Runs)
@@ -188,9 +188,9 @@ func TestCreateWorkspaceInAProject(t *testing.T) {
 		t.Fatal(w.Code, w.Body)
 	}
 	for _, how := range [][]string{{"Host", "acme.localhost"}, {"X-Project", "acme"}, {"Host", "acme.localhost", "X-Project", "acme"}} {
-		var doc map[string]client.Workspace
+		var doc map[string]apitype.Workspace
 		_ = json.Unmarshal(ask(s, "GET", "/topics/workspaces", "", how...).Body.Bytes(), &doc)
-		if diff := cmp.Diff(map[string]client.Workspace{made.ID: {Name: "staging/eu", State: "active"}}, doc); diff != "" {
+		if diff := cmp.Diff(map[string]apitype.Workspace{made.ID: {Name: "staging/eu", State: "active"}}, doc); diff != "" {
 			t.Error(how, diff)
 		}
 	}
@@ -213,7 +213,7 @@ func TestRerun(t *testing.T) {
 	if err := json.Unmarshal(rep.Body.Bytes(), &out); err != nil || out.ExecutionID != got.StepID+":2" || out.Attempt != 2 {
 		t.Fatal(rep.Code, rep.Body)
 	}
-	var page client.RunPage
+	var page apitype.RunPage
 	_ = json.Unmarshal(ask(s, "GET", "/api/runs?workspaceId="+w, "").Body.Bytes(), &page)
 	if len(page.Runs) != 1 || page.Runs[0].Status != "queued" {
 		t.Errorf("the run's status is not that of the latest attempt: %+v", page.Runs)

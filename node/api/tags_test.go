@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/google/go-cmp/cmp"
 )
@@ -34,7 +34,7 @@ func TestTags(t *testing.T) {
 	if diff := cmp.Diff(map[string][]string{}, run.Steps[got.StepID].Requires); diff != "" {
 		t.Error("the root step's own:", diff)
 	}
-	var queue map[string]client.Queued
+	var queue map[string]apitype.Queued
 	read("/queue", &queue)
 	entry := queue[got.ExecutionID]
 	if diff := cmp.Diff(map[string][]string{"gpu": {"true"}, "cpu": {"false"}, "region": {"eu"}, "disk": {"nvme", "ssd"}}, entry.Requires); diff != "" {
@@ -43,7 +43,7 @@ func TestTags(t *testing.T) {
 	if entry.Reason == nil || *entry.Reason != "no node that serves the workflow m/t provides cpu:false; there is region:eu" {
 		t.Errorf("the reason is %v", entry.Reason)
 	}
-	var sessions map[string]client.Session
+	var sessions map[string]apitype.Session
 	read("/sessions", &sessions)
 	if s := sessions["s1"]; cmp.Diff(map[string][]string{"node": {"alpha"}, "region": {"eu"}}, s.Provides) != "" || cmp.Diff(map[string][]string{"disk": {"ssd"}}, s.Accepts) != "" {
 		t.Errorf("%+v", s)

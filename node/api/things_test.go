@@ -13,7 +13,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
@@ -45,7 +45,7 @@ func (m *memory) furnish(workspace, word string) things {
 		m.mu.Unlock()
 	}
 	open(session, "n-"+workspace)
-	m.register(w, module, map[string]client.Definition{word + "_flow": {Instruction: ptr(word), Requires: tags, Trigger: json.RawMessage(`{"kind":"function","what":["` + word + `"],"every":1000}`)}})
+	m.register(w, module, map[string]apitype.Definition{word + "_flow": {Instruction: ptr(word), Requires: tags, Trigger: json.RawMessage(`{"kind":"function","what":["` + word + `"],"every":1000}`)}})
 
 	argument := text("argument")
 	argument.References = []state.Reference{{Kind: "fragment", Format: "bytes", BlobKey: blob.KeyOf([]byte("content of " + workspace))}}
@@ -80,7 +80,7 @@ func (m *memory) furnish(workspace, word string) things {
 	m.mu.Lock()
 	m.logs.list = append(m.logs.list, journal.Entry{RunID: root.RunID, ExecutionID: execution, WorkspaceID: w, Template: &word})
 	m.metrics.list = append(m.metrics.list, journal.Entry{RunID: root.RunID, ExecutionID: execution, WorkspaceID: w, Metric: &journal.Metric{Key: word}})
-	m.nodes.doc.Nodes = append(m.nodes.doc.Nodes, client.Node{ID: "n-" + workspace, Project: "default", Workspace: workspace, Provides: tags, Modules: []client.NodeModule{{Name: module, Error: &word}}})
+	m.nodes.doc.Nodes = append(m.nodes.doc.Nodes, apitype.Node{ID: "n-" + workspace, Project: "default", Workspace: workspace, Provides: tags, Modules: []apitype.NodeModule{{Name: module, Error: &word}}})
 	m.mu.Unlock()
 
 	content := []byte("content of " + workspace)

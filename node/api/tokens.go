@@ -7,7 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -21,13 +21,13 @@ func (s *Server) tokens(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func tokensDoc(v *state.View, by scheduler.Principal, now int64) map[string]client.Token {
-	doc := map[string]client.Token{}
+func tokensDoc(v *state.View, by scheduler.Principal, now int64) map[string]apitype.Token {
+	doc := map[string]apitype.Token{}
 	for t := range v.Tokens() {
 		if !t.Valid(now) || slices.ContainsFunc(t.Workspaces, func(p string) bool { return !by.Sees(t.Project, p) }) {
 			continue
 		}
-		entry := client.Token{ID: t.ID, ExternalID: t.ID, Name: client.OrNil(t.Name), Role: t.Role, Project: client.OrNil(t.Project),
+		entry := apitype.Token{ID: t.ID, ExternalID: t.ID, Name: apitype.OrNil(t.Name), Role: t.Role, Project: apitype.OrNil(t.Project),
 			Workspaces: t.Workspaces, CreatedAt: t.CreatedAt / 1000, CreatedBy: newActor(v, t.CreatedBy)}
 		if t.ExpiresAt != 0 {
 			at := t.ExpiresAt / 1000

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/filescan"
 	"github.com/coflux-mesh/coflux/node/wire"
@@ -35,7 +35,7 @@ func ParseSource(text json.RawMessage) (*state.Source, error) {
 	if len(text) == 0 || string(text) == "null" {
 		return nil, nil
 	}
-	var given client.Source
+	var given apitype.Source
 	if json.Unmarshal(text, &given) != nil || !slices.Contains([]string{state.SourceFiles, state.SourceFunction, state.SourceFinished}, given.Kind) {
 		return nil, errors.New("its trigger is not an object of the kind files, function or finished")
 	}
@@ -79,7 +79,7 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request) error {
 	if looks != nil {
 		watches = looks.Watches(workspace)
 	}
-	doc, only := map[string]client.Trigger{}, r.URL.Query().Get("name")
+	doc, only := map[string]apitype.Trigger{}, r.URL.Query().Get("name")
 	v, predecessors := reading.View, map[string]string{}
 	for t := range v.Triggers(workspace) {
 		predecessors[t.Successor] = t.Name()
@@ -106,7 +106,7 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request) error {
 
 // addOutcome adds the status and error of a run. An archived one may need a file of its own, so it is
 // only read if archived is set.
-func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string, p *client.TriggeredRun, waiting waiting, archived bool) {
+func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string, p *apitype.TriggeredRun, waiting waiting, archived bool) {
 	if run := v.Run(p.RunID); run != nil {
 		status, root, last := waiting.status(v, run)
 		if p.Status = status; status == statusFailed || status == statusAbandoned {
@@ -119,9 +119,9 @@ func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string
 	}
 }
 
-func newTriggerDoc(t *state.Trigger, w wire.Watch) client.Trigger {
-	doc := client.Trigger{Module: t.Module, Target: t.Target, Source: client.Source(t.Source), Watches: watches(&t.Source), Paused: t.Paused, PausedBy: t.PausedBy,
-		Reason: t.Reason, Resembles: t.Resembles, Trouble: t.Trouble, Looking: w.Looking, Waiting: t.Waiting, Started: t.Started, Past: []client.TriggeredRun{}}
+func newTriggerDoc(t *state.Trigger, w wire.Watch) apitype.Trigger {
+	doc := apitype.Trigger{Module: t.Module, Target: t.Target, Source: apitype.Source(t.Source), Watches: watches(&t.Source), Paused: t.Paused, PausedBy: t.PausedBy,
+		Reason: t.Reason, Resembles: t.Resembles, Trouble: t.Trouble, Looking: w.Looking, Waiting: t.Waiting, Started: t.Started, Past: []apitype.TriggeredRun{}}
 	follows := t.Source.Kind == state.SourceFinished
 	if w.At > 0 && !follows || w.Last.Error != "" || w.Last.Waits != "" {
 		doc.Looked = newLookDoc(w)
@@ -130,13 +130,13 @@ func newTriggerDoc(t *state.Trigger, w wire.Watch) client.Trigger {
 		doc.Next = timeOrNil(w.Next)
 	}
 	for _, p := range t.Past {
-		doc.Past = append(doc.Past, client.TriggeredRun{At: p.At, RunID: p.Run, What: p.What})
+		doc.Past = append(doc.Past, apitype.TriggeredRun{At: p.At, RunID: p.Run, What: p.What})
 	}
 	return doc
 }
 
-func newLookDoc(w wire.Watch) *client.Look {
-	return &client.Look{At: w.At, Node: w.Node, Error: w.Last.Error, Runs: w.Last.Runs, Found: orEmpty(w.Last.Found), Waits: w.Last.Waits,
+func newLookDoc(w wire.Watch) *apitype.Look {
+	return &apitype.Look{At: w.At, Node: w.Node, Error: w.Last.Error, Runs: w.Last.Runs, Found: orEmpty(w.Last.Found), Waits: w.Last.Waits,
 		Warning: w.Last.Warning, Notes: orEmpty(w.Last.Notes), Output: orEmpty(w.Last.Output)}
 }
 
@@ -215,7 +215,7 @@ func (s *Server) lookTrigger(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if t.Paused {
-		return &Error{Code: scheduler.CodeBadRequest, Message: "trigger " + t.Name() + " is paused", Hint: "resume it, or test it to see what it would find"}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "trigger " + t.Name() + " is paused", Hint: "resume it, or test it to see what it would find"}
 	}
 	looks.LookSoon(t.Workspace, t.Name())
 	w.WriteHeader(http.StatusNoContent)

@@ -4,24 +4,24 @@ import (
 	"encoding/json"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // newActor names the holder of a token, or a user for whom an issuer vouches; nil for no token.
-func newActor(v *state.View, creator string) *client.Actor {
+func newActor(v *state.View, creator string) *apitype.Actor {
 	if creator == "" {
 		return nil
 	}
 	name := archive.Creator(v, creator)
 	if user, ok := scheduler.UserOf(creator); ok {
-		return &client.Actor{Type: "user", ExternalID: user, Name: name}
+		return &apitype.Actor{Type: "user", ExternalID: user, Name: name}
 	}
 	if hook, ok := scheduler.WebhookOf(creator); ok {
-		return &client.Actor{Type: "webhook", ExternalID: hook, Name: name}
+		return &apitype.Actor{Type: "webhook", ExternalID: hook, Name: name}
 	}
-	return &client.Actor{Type: "token", ExternalID: creator, Name: name}
+	return &apitype.Actor{Type: "token", ExternalID: creator, Name: name}
 }
 
 // valueDoc is a value: raw with Data, or blob with Key and Size.
@@ -35,7 +35,7 @@ type valueDoc struct {
 
 type executionReference struct {
 	Type string `json:"type"`
-	client.ExecRef
+	apitype.ExecRef
 }
 
 // fragmentReference is bytes beside the JSON of a value, in a blob.
@@ -73,41 +73,41 @@ func newReference(v *state.View, ref state.Reference) any {
 // The forms of a result; which one depends on its type.
 type (
 	valueResult struct {
-		Type      string        `json:"type"` // value
-		CreatedBy *client.Actor `json:"createdBy"`
-		Value     *valueDoc     `json:"value"`
+		Type      string         `json:"type"` // value
+		CreatedBy *apitype.Actor `json:"createdBy"`
+		Value     *valueDoc      `json:"value"`
 	}
 	errorResult struct {
-		Type      string         `json:"type"` // error
-		CreatedBy *client.Actor  `json:"createdBy"`
-		Error     client.Failure `json:"error"`
-		Retry     *int           `json:"retry"`     // the attempt that follows, null if none does
-		Retryable *bool          `json:"retryable"` // what the task's own rule said, null if it has none
+		Type      string          `json:"type"` // error
+		CreatedBy *apitype.Actor  `json:"createdBy"`
+		Error     apitype.Failure `json:"error"`
+		Retry     *int            `json:"retry"`     // the attempt that follows, null if none does
+		Retryable *bool           `json:"retryable"` // what the task's own rule said, null if it has none
 	}
 	// lostResult is a timeout or an abandonment.
 	lostResult struct {
-		Type      string        `json:"type"` // timeout or abandoned
-		CreatedBy *client.Actor `json:"createdBy"`
-		Retry     *int          `json:"retry"` // the attempt that follows, null if none does
-		Reason    string        `json:"reason,omitempty"`
+		Type      string         `json:"type"` // timeout or abandoned
+		CreatedBy *apitype.Actor `json:"createdBy"`
+		Retry     *int           `json:"retry"` // the attempt that follows, null if none does
+		Reason    string         `json:"reason,omitempty"`
 	}
 	// followedResult, a recurrence or suspension, is followed by another attempt.
 	followedResult struct {
-		Type      string        `json:"type"` // recurred or suspended
-		CreatedBy *client.Actor `json:"createdBy"`
-		Successor int           `json:"successor"` // the attempt that follows
+		Type      string         `json:"type"` // recurred or suspended
+		CreatedBy *apitype.Actor `json:"createdBy"`
+		Successor int            `json:"successor"` // the attempt that follows
 	}
 	// linkedResult has the outcome of another execution: Result, once there is one.
 	linkedResult struct {
-		Type      string         `json:"type"` // deferred, cached or spawned
-		CreatedBy *client.Actor  `json:"createdBy"`
-		Execution client.ExecRef `json:"execution"`
-		Result    any            `json:"result"`
+		Type      string          `json:"type"` // deferred, cached or spawned
+		CreatedBy *apitype.Actor  `json:"createdBy"`
+		Execution apitype.ExecRef `json:"execution"`
+		Result    any             `json:"result"`
 	}
 	cancelledResult struct {
-		Type      string        `json:"type"` // cancelled
-		CreatedBy *client.Actor `json:"createdBy"`
-		Reason    string        `json:"reason,omitempty"`
+		Type      string         `json:"type"` // cancelled
+		CreatedBy *apitype.Actor `json:"createdBy"`
+		Reason    string         `json:"reason,omitempty"`
 	}
 )
 
@@ -123,8 +123,8 @@ func newValueDoc(v *state.View, in *state.Value) *valueDoc {
 }
 
 // newExecRef names an execution; module and target are those of the execution where it is known.
-func newExecRef(v *state.View, id, module, target string) client.ExecRef {
-	ref := client.ExecRef{ExecutionID: id, Module: module, Target: target}
+func newExecRef(v *state.View, id, module, target string) apitype.ExecRef {
+	ref := apitype.ExecRef{ExecutionID: id, Module: module, Target: target}
 	if parsed, ok := state.ParseExecutionID(id); ok {
 		if e := v.Execution(parsed); e != nil {
 			ref.Module, ref.Target = e.Module, e.Target
@@ -182,10 +182,10 @@ func attemptOrNil(n int) *int {
 	return &n
 }
 
-func newErrorDoc(e *state.Error) client.Failure {
-	out := client.Failure{Type: e.Type, Message: e.Message, Frames: []client.Frame{}}
+func newErrorDoc(e *state.Error) apitype.Failure {
+	out := apitype.Failure{Type: e.Type, Message: e.Message, Frames: []apitype.Frame{}}
 	for _, f := range e.Frames {
-		out.Frames = append(out.Frames, client.Frame{File: f.File, Line: f.Line, Name: client.OrNil(f.Name), Code: client.OrNil(f.Code)})
+		out.Frames = append(out.Frames, apitype.Frame{File: f.File, Line: f.Line, Name: apitype.OrNil(f.Name), Code: apitype.OrNil(f.Code)})
 	}
 	return out
 }

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/api/webhook"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -39,7 +39,7 @@ func (s *Server) webhooks(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	docs := []client.Webhook{}
+	docs := []apitype.Webhook{}
 	for h := range reading.View.Webhooks(id) {
 		docs = append(docs, s.newWebhookDoc(r.Context(), reading.View, h))
 	}
@@ -47,30 +47,30 @@ func (s *Server) webhooks(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func (s *Server) newWebhookDoc(ctx context.Context, v *state.View, h *state.Webhook) client.Webhook {
+func (s *Server) newWebhookDoc(ctx context.Context, v *state.View, h *state.Webhook) apitype.Webhook {
 	t := h.Terms
-	doc := client.Webhook{Name: h.Name, Path: hookPath + h.ID, Module: t.Module, Target: t.Target, Body: client.OrNil(t.Body), Headers: map[string]string{},
-		Wait: t.Wait, PerMinute: t.PerMinute, MaxSize: t.MaxSize, RenewedAt: h.SetAt, RenewedBy: client.OrNil(h.SetBy), PausedAt: timeOrNil(h.PausedAt), PausedBy: client.OrNil(h.PausedBy),
-		CalledAt: timeOrNil(h.UsedAt), Outcome: client.OrNil(h.Outcome), RunID: client.OrNil(h.Run), RefusedAt: timeOrNil(h.RefusedAt), Refusal: client.OrNil(h.Refusal)}
+	doc := apitype.Webhook{Name: h.Name, Path: hookPath + h.ID, Module: t.Module, Target: t.Target, Body: apitype.OrNil(t.Body), Headers: map[string]string{},
+		Wait: t.Wait, PerMinute: t.PerMinute, MaxSize: t.MaxSize, RenewedAt: h.SetAt, RenewedBy: apitype.OrNil(h.SetBy), PausedAt: timeOrNil(h.PausedAt), PausedBy: apitype.OrNil(h.PausedBy),
+		CalledAt: timeOrNil(h.UsedAt), Outcome: apitype.OrNil(h.Outcome), RunID: apitype.OrNil(h.Run), RefusedAt: timeOrNil(h.RefusedAt), Refusal: apitype.OrNil(h.Refusal)}
 	maps.Copy(doc.Headers, t.Headers)
-	doc.Sender, doc.Signature, doc.DeliveryID = client.OrNil(t.Sender), client.OrNil(t.Signature), client.OrNil(t.DeliveryID)
-	doc.RepeatedAt, doc.RepeatedRunID = timeOrNil(h.RepeatedAt), client.OrNil(h.RepeatedRun)
+	doc.Sender, doc.Signature, doc.DeliveryID = apitype.OrNil(t.Sender), apitype.OrNil(t.Signature), apitype.OrNil(t.DeliveryID)
+	doc.RepeatedAt, doc.RepeatedRunID = timeOrNil(h.RepeatedAt), apitype.OrNil(h.RepeatedRun)
 	if h.RepeatedRun != "" && v.Time() < h.RepeatedAt+scheduler.DeliveryWindow {
-		doc.RepeatedStatus = client.OrNil(s.deliveryStatus(ctx, v, h, h.RepeatedRun))
+		doc.RepeatedStatus = apitype.OrNil(s.deliveryStatus(ctx, v, h, h.RepeatedRun))
 	}
 	if run, ok := seeRun(v, h.Workspace, h.Run); ok {
-		doc.Status = client.OrNil(runStatus(run.latest(v, 1)))
+		doc.Status = apitype.OrNil(runStatus(run.latest(v, 1)))
 	}
 	if !s.Secrets.Opens(h.Sealed) {
-		doc.Trouble = client.OrNil(lockedWebhook().Message)
+		doc.Trouble = apitype.OrNil(lockedWebhook().Message)
 	} else if err := s.checkTerms(v, h.Workspace, t); err != nil {
-		doc.Trouble = client.OrNil(asError(err).Message)
+		doc.Trouble = apitype.OrNil(asError(err).Message)
 	}
 	return doc
 }
 
-func lockedWebhook() *Error {
-	return &Error{Code: scheduler.CodeUnavailable, Message: "the webhook needs a new secret, because its secret was encrypted by another mesh", Hint: "'coflux webhooks renew' makes one"}
+func lockedWebhook() *apitype.Error {
+	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the webhook needs a new secret, because its secret was encrypted by another mesh", Hint: "'coflux webhooks renew' makes one"}
 }
 
 // parseTerms changes the terms that a body names.
@@ -122,19 +122,19 @@ func parseSender(b *body, t *state.WebhookTerms) {
 
 // checkTerms refuses terms with which no request could start a run.
 func (s *Server) checkTerms(v *state.View, workspace string, t state.WebhookTerms) error {
-	var f client.Definition
+	var f apitype.Definition
 	if row := v.Workflow(workspace, t.Module, t.Target); row == nil || json.Unmarshal(row.Definition, &f) != nil {
 		return s.noWorkflow(v, workspace, t.Module, t.Target)
 	}
 	refuse := func(message string) error {
-		return &Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "it is " + signature(t.Target, f.Parameters)}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "it is " + signature(t.Target, f.Parameters)}
 	}
 	given := slices.Sorted(maps.Keys(t.Headers))
 	if t.Body != "" {
 		given = append(given, t.Body)
 	}
 	for _, name := range given {
-		if !slices.ContainsFunc(f.Parameters, func(p client.Parameter) bool { return p.Name == name }) {
+		if !slices.ContainsFunc(f.Parameters, func(p apitype.Parameter) bool { return p.Name == name }) {
 			return refuse(fmt.Sprintf("%s has no parameter %s", t.Target, quoted(name)))
 		}
 	}
@@ -192,7 +192,7 @@ func (s *Server) tellSecret(w http.ResponseWriter, workspace, name string, answe
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, client.WebhookSecret{Name: name, Path: hookPath + answer.Webhook, Secret: secret})
+	writeJSON(w, http.StatusOK, apitype.WebhookSecret{Name: name, Path: hookPath + answer.Webhook, Secret: secret})
 	return nil
 }
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/oklog/ulid/v2"
@@ -21,7 +21,7 @@ import (
 // hooked is a node with the webhook "orders" of order(item: str, count: int = 1).
 type hooked struct {
 	*memory
-	client.WebhookSecret
+	apitype.WebhookSecret
 	s         *Server
 	workspace string
 }
@@ -29,9 +29,9 @@ type hooked struct {
 func newHooked(t *testing.T, terms string) *hooked {
 	h := &hooked{memory: newMemory(t)}
 	h.s, h.workspace = h.server(nil)
-	h.register(h.workspace, "shop", map[string]client.Definition{"order": {Parameters: []client.Parameter{
+	h.register(h.workspace, "shop", map[string]apitype.Definition{"order": {Parameters: []apitype.Parameter{
 		{Name: "item"}, {Name: "count", Default: new("1"), Schema: json.RawMessage(`{"type":"integer"}`)}}}})
-	h.WebhookSecret = decodeReply[client.WebhookSecret](t, h.manage("add", `,"module":"shop","target":"order"`+terms))
+	h.WebhookSecret = decodeReply[apitype.WebhookSecret](t, h.manage("add", `,"module":"shop","target":"order"`+terms))
 	return h
 }
 
@@ -47,8 +47,8 @@ func (h *hooked) runs() []*state.Run {
 	return slices.Collect(h.store.View().RunsByWorkspace(h.workspace, 0, ""))
 }
 
-func (h *hooked) listed() client.Webhook {
-	var all []client.Webhook
+func (h *hooked) listed() apitype.Webhook {
+	var all []apitype.Webhook
 	if err := json.Unmarshal(ask(h.s, "GET", "/topics/workspaces/"+h.workspace+"/webhooks", "").Body.Bytes(), &all); err != nil || len(all) != 1 {
 		h.t.Fatal(all, err)
 	}
@@ -116,7 +116,7 @@ func TestListsInForms(t *testing.T) {
 	t.Parallel()
 	const numbers, texts = `{"type":"array","items":{"type":"integer"}}`, `{"anyOf":[{"type":"array","items":{"type":"string"}},{"type":"null"}]}`
 	for _, c := range [][3]string{{numbers, "1", "[1]"}, {numbers, "1 2", "[1,2]"}, {texts, "1", `["1"]`}, {texts, "a b", `["a","b"]`}, {"", "a b", `["a","b"]`}} {
-		if a, err := formArgument(client.Parameter{Schema: json.RawMessage(c[0])}, strings.Fields(c[1])); err != nil || string(a.text) != c[2] {
+		if a, err := formArgument(apitype.Parameter{Schema: json.RawMessage(c[0])}, strings.Fields(c[1])); err != nil || string(a.text) != c[2] {
 			t.Errorf("%s for %s: %s, %v", c[1], c[0], a.text, err)
 		}
 	}
@@ -126,7 +126,7 @@ func TestListsInForms(t *testing.T) {
 func TestWebhooksTakeNoFilesOfTheMesh(t *testing.T) {
 	t.Parallel()
 	h := newHooked(t, "")
-	h.register(h.workspace, "shop", map[string]client.Definition{"order": {Parameters: []client.Parameter{{Name: "item", Schema: json.RawMessage(`{"type":"object","title":"` + client.FileTitle + `"}`)}}}})
+	h.register(h.workspace, "shop", map[string]apitype.Definition{"order": {Parameters: []apitype.Parameter{{Name: "item", Schema: json.RawMessage(`{"type":"object","title":"` + apitype.FileTitle + `"}`)}}}})
 	h.says(h.call(`{"item":{"asset":"A1"}}`), 403, "cannot name files")
 }
 
@@ -225,8 +225,8 @@ func TestWebhookSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHooked(t, "")
 		once := `,"requestId":"` + ulid.Make().String() + `"`
-		renewed := decodeReply[client.WebhookSecret](t, h.manage("renew", once))
-		if again := decodeReply[client.WebhookSecret](t, h.manage("renew", once)); again != renewed || renewed.Secret == h.Secret || renewed.Path != h.Path {
+		renewed := decodeReply[apitype.WebhookSecret](t, h.manage("renew", once))
+		if again := decodeReply[apitype.WebhookSecret](t, h.manage("renew", once)); again != renewed || renewed.Secret == h.Secret || renewed.Path != h.Path {
 			t.Errorf("%v, then %v and %v", h.WebhookSecret, renewed, again)
 		}
 		before := h.store.Index()

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -24,11 +24,11 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	doc := client.Why{Causes: []client.Cause{}}
+	doc := apitype.Why{Causes: []apitype.Cause{}}
 	reading, err := s.readRuns(w, r, workspace, run)
-	if e := asError(err); err != nil && e.Code == CodeNoQuorum {
+	if e := asError(err); err != nil && e.Code == apitype.CodeNoQuorum {
 		// What this node knows is the best that there is.
-		doc.Causes = append(doc.Causes, client.Cause{Kind: "quorum", Sentence: "No majority of the voting nodes can be reached from this node, so it knows of nothing that starts. 'coflux nodes' shows which ones are missing."})
+		doc.Causes = append(doc.Causes, apitype.Cause{Kind: "quorum", Sentence: "No majority of the voting nodes can be reached from this node, so it knows of nothing that starts. 'coflux nodes' shows which ones are missing."})
 		q := r.URL.Query()
 		q.Set("consistency", "stale")
 		r.URL.RawQuery = q.Encode()
@@ -47,12 +47,12 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request) error {
 	}
 	e := seen.latest(v, int(step))
 	if e == nil {
-		return &Error{Code: scheduler.CodeNotFound, Message: fmt.Sprintf("run %s has no step %d", run, step)}
+		return &apitype.Error{Code: scheduler.CodeNotFound, Message: fmt.Sprintf("run %s has no step %d", run, step)}
 	}
 	y := scheduler.NewWhy(v)
 	causes := y.Of(e.ID(), v.Time())
 	if doc.Over = scheduler.Outcome(v, e.ID()) != nil; doc.Over {
-		doc.Causes = []client.Cause{}
+		doc.Causes = []apitype.Cause{}
 		if step == 1 {
 			causes = y.Writing(run)
 		}
@@ -67,8 +67,8 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request) error {
 // maxHolders is how many holders of a limit a sentence names.
 const maxHolders = 5
 
-func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cause) client.Cause {
-	doc := client.Cause{Kind: c.Kind, ExecutionID: c.Execution.ID().String(), Others: c.Others, Holders: c.Holders}
+func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cause) apitype.Cause {
+	doc := apitype.Cause{Kind: c.Kind, ExecutionID: c.Execution.ID().String(), Others: c.Others, Holders: c.Holders}
 	text := named(c.Execution)
 	if c.Others > 0 {
 		text += fmt.Sprintf(" (like %d more)", c.Others)

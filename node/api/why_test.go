@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/oklog/ulid/v2"
 )
@@ -18,11 +18,11 @@ func TestWhyOverHTTP(t *testing.T) {
 	s, w := m.server(nil)
 	run := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "shop.flows", Target: "t"}).RunID
 	problem := "ModuleNotFoundError: No module named 'x'"
-	m.nodes.doc = client.Nodes{Nodes: []client.Node{{Name: "n1", Modules: []client.NodeModule{{Name: "shop", Error: &problem}, {Name: "other", Error: &problem}}}}}
+	m.nodes.doc = apitype.Nodes{Nodes: []apitype.Node{{Name: "n1", Modules: []apitype.NodeModule{{Name: "shop", Error: &problem}, {Name: "other", Error: &problem}}}}}
 	path := "/api/why?workspaceId=" + w + "&runId=" + run
 	check := func(kind string, parts ...string) {
 		t.Helper()
-		var doc client.Why
+		var doc apitype.Why
 		answer := ask(s, "GET", path, "")
 		if err := json.Unmarshal(answer.Body.Bytes(), &doc); err != nil || len(doc.Causes) == 0 || doc.Causes[0].Kind != kind {
 			t.Fatalf("want %s: %d %s", kind, answer.Code, answer.Body)

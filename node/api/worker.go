@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/coder/websocket"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -16,7 +17,7 @@ func (s *Server) worker(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
-		return &Error{Code: scheduler.CodeBadRequest, Message: "this path is for workers, which speak WebSocket",
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this path is for workers, which speak WebSocket",
 			Hint: "start one with: coflux worker MODULE"}
 	}
 	ctx, done, err := s.lasting(r)

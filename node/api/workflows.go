@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 )
@@ -40,16 +40,16 @@ func (s *Server) workflows(w http.ResponseWriter, r *http.Request) error {
 }
 
 // newWorkflowSummaries has the runs in the tables, by module/target.
-func newWorkflowSummaries(v *state.View, workspace string) map[string]*client.WorkflowSummary {
-	doc, waiting := map[string]*client.WorkflowSummary{}, newWaiting(v, workspace)
+func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.WorkflowSummary {
+	doc, waiting := map[string]*apitype.WorkflowSummary{}, newWaiting(v, workspace)
 	for f := range v.Workflows(workspace) {
-		summary := &client.WorkflowSummary{Module: f.Module, Target: f.Name, Runs: []client.LatestRun{}}
+		summary := &apitype.WorkflowSummary{Module: f.Module, Target: f.Name, Runs: []apitype.LatestRun{}}
 		var described struct{ Instruction string }
 		_ = json.Unmarshal(f.Definition, &described) // was checked when it was registered
 		summary.Description = preview.FirstLine(described.Instruction)
 		for run := range v.RunsByTarget(workspace, f.Module, f.Name, 0, "") {
 			status, root, last := waiting.status(v, run)
-			latest := client.LatestRun{RunID: run.ID, CreatedAt: run.CreatedAt, RerunAt: archive.RerunAt(v, root), Status: status}
+			latest := apitype.LatestRun{RunID: run.ID, CreatedAt: run.CreatedAt, RerunAt: archive.RerunAt(v, root), Status: status}
 			if last != nil {
 				latest.CompletedAt = timeOrNil(last.CompletedAt)
 			}
@@ -64,7 +64,7 @@ func newWorkflowSummaries(v *state.View, workspace string) map[string]*client.Wo
 }
 
 // addArchived fills up the runs of the summaries. What is archived is older than what is in the tables, but for a few runs.
-func (s *Server) addArchived(ctx context.Context, v *state.View, workspace string, doc map[string]*client.WorkflowSummary) error {
+func (s *Server) addArchived(ctx context.Context, v *state.View, workspace string, doc map[string]*apitype.WorkflowSummary) error {
 	open, looked := 0, 0 // workflows with fewer runs, and runs
 	for _, summary := range doc {
 		if len(summary.Runs) < latestRuns {
@@ -85,7 +85,7 @@ func (s *Server) addArchived(ctx context.Context, v *state.View, workspace strin
 		if summary == nil || len(summary.Runs) == latestRuns {
 			continue
 		}
-		summary.Runs = append(summary.Runs, client.LatestRun{RunID: run.Run, CreatedAt: run.CreatedAt, RerunAt: run.RerunAt, CompletedAt: timeOrNil(run.CompletedAt), Status: statusOf(run.Outcome), WaitedMs: run.Waited})
+		summary.Runs = append(summary.Runs, apitype.LatestRun{RunID: run.Run, CreatedAt: run.CreatedAt, RerunAt: run.RerunAt, CompletedAt: timeOrNil(run.CompletedAt), Status: statusOf(run.Outcome), WaitedMs: run.Waited})
 		if len(summary.Runs) == latestRuns {
 			if open--; open == 0 {
 				break
@@ -96,8 +96,8 @@ func (s *Server) addArchived(ctx context.Context, v *state.View, workspace strin
 }
 
 // conclude sorts the runs and computes what follows from them.
-func conclude(f *client.WorkflowSummary) {
-	slices.SortFunc(f.Runs, func(a, b client.LatestRun) int {
+func conclude(f *apitype.WorkflowSummary) {
+	slices.SortFunc(f.Runs, func(a, b apitype.LatestRun) int {
 		return cmp.Or(cmp.Compare(b.CreatedAt, a.CreatedAt), strings.Compare(b.RunID, a.RunID))
 	})
 	var durations []int64

@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -23,11 +23,11 @@ func (s *Server) workspaces(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func workspacesDoc(v *state.View, sees scope) map[string]client.Workspace {
-	doc := map[string]client.Workspace{}
+func workspacesDoc(v *state.View, sees scope) map[string]apitype.Workspace {
+	doc := map[string]apitype.Workspace{}
 	for ws := range v.AllWorkspaces(sees.project) {
 		if sees.by.Sees(ws.Project, ws.Name) {
-			doc[ws.ID] = client.Workspace{Name: ws.Name, BaseID: client.OrNil(ws.Base), State: ws.State, PausedAt: ws.PausedAt, PausedBy: ws.PausedBy}
+			doc[ws.ID] = apitype.Workspace{Name: ws.Name, BaseID: apitype.OrNil(ws.Base), State: ws.State, PausedAt: ws.PausedAt, PausedBy: ws.PausedBy}
 		}
 	}
 	return doc

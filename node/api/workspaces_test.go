@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
@@ -30,7 +30,7 @@ func changed(t *testing.T, s *Server, path, body string) {
 	}
 }
 
-func listed(t *testing.T, s *Server) (doc map[string]client.Workspace) {
+func listed(t *testing.T, s *Server) (doc map[string]apitype.Workspace) {
 	t.Helper()
 	w := ask(s, "GET", "/topics/workspaces", "")
 	if err := json.Unmarshal(w.Body.Bytes(), &doc); err != nil {
@@ -52,7 +52,7 @@ func TestWorkspaceLife(t *testing.T) {
 			t.Errorf("%s is %s since %d", name, st, got.PausedAt)
 		}
 		got.PausedAt = 0
-		if diff := cmp.Diff(client.Workspace{Name: name, BaseID: base, State: st}, got); diff != "" {
+		if diff := cmp.Diff(apitype.Workspace{Name: name, BaseID: base, State: st}, got); diff != "" {
 			t.Error(diff)
 		}
 	}
@@ -191,7 +191,7 @@ func TestOtherProjectsDoNotExist(t *testing.T) {
 	if m.store.Index() != before {
 		t.Error("the state changed")
 	}
-	var doc map[string]client.Workspace
+	var doc map[string]apitype.Workspace
 	rep := ask(s, "GET", "/topics/workspaces", "", "X-Project", "acme")
 	if err := json.Unmarshal(rep.Body.Bytes(), &doc); err != nil || len(doc) != 1 {
 		t.Error(rep.Body)

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -142,11 +142,11 @@ func (m *mesh) register(by *scheduler.Principal) error {
 	modules := map[string]*scheduler.ModuleManifest{}
 	request := &scheduler.RegisterManifests{RequestID: m.id(), Workspace: m.workspace}
 	for _, f := range flows {
-		definition := client.Definition{Instruction: client.OrNil(f.doc)}
+		definition := apitype.Definition{Instruction: apitype.OrNil(f.doc)}
 		for _, p := range f.parameters {
-			parameter := client.Parameter{Name: p.name, Annotation: client.OrNil(p.kind), Schema: schemas[p.kind]}
+			parameter := apitype.Parameter{Name: p.name, Annotation: apitype.OrNil(p.kind), Schema: schemas[p.kind]}
 			if f.cron != "" {
-				parameter.Default = client.OrNil(p.usual())
+				parameter.Default = apitype.OrNil(p.usual())
 			}
 			definition.Parameters = append(definition.Parameters, parameter)
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -64,7 +64,7 @@ func (m *mesh) chatter(p *play) error {
 // record writes the points of a training.
 func (m *mesh) record(p *play, lasts int64) error {
 	group := "training"
-	definition, err := json.Marshal(client.MetricDefinition{Group: &group})
+	definition, err := json.Marshal(apitype.MetricDefinition{Group: &group})
 	if err != nil {
 		return err
 	}

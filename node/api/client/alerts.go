@@ -8,22 +8,6 @@ import (
 	"time"
 )
 
-// Alert is a rule that says where notices go when something goes wrong.
-type Alert struct {
-	// WorkspaceID is null for an alert of all workspaces.
-	WorkspaceID *string  `json:"workspaceId"`
-	Name        string   `json:"name"`
-	Workflow    *string  `json:"workflow"` // module/target; null = all
-	On          []string `json:"on"`
-	After       *int64   `json:"after"` // milliseconds; null = as usual
-	// To shows where notices go, without passwords and paths.
-	To        string `json:"to"`
-	CreatedAt int64  `json:"createdAt"`
-	SentAt    *int64 `json:"sentAt"`
-	// Trouble is why the latest notice could not be delivered, null if it was.
-	Trouble *string `json:"trouble"`
-}
-
 // Alerts lists the alerts of a workspace, and those of all workspaces.
 func (c *Client) Alerts(ctx context.Context, workspace string) (Document[[]Alert], error) {
 	return read[[]Alert](ctx, c, topic("workspaces", workspace, "alerts"), nil)
@@ -57,13 +41,6 @@ func (c *Client) CreateAlert(ctx context.Context, a NewAlert) error {
 // DeleteAlert removes an alert of a workspace, "" for one of all workspaces.
 func (c *Client) DeleteAlert(ctx context.Context, workspace, name string) error {
 	return c.change(ctx, "/api/delete_alert", ofAlert(workspace, name), nil)
-}
-
-// Tested is what became of a test.
-type Tested struct {
-	Delivered bool `json:"delivered"` // the address has taken it
-	// Trouble is why it was not delivered, null if that is not known yet.
-	Trouble *string `json:"trouble"`
 }
 
 // TestAlert sends a notice that says that it is a test, and waits for its delivery, at most for wait.

@@ -80,46 +80,9 @@ func topic(parts ...string) string {
 	return b.String()
 }
 
-// Queued is an execution without result.
-type Queued struct {
-	Module       string              `json:"module"`
-	Target       string              `json:"target"`
-	RunID        string              `json:"runId"`
-	StepID       string              `json:"stepId"`
-	StepNumber   int                 `json:"stepNumber"`
-	Attempt      int                 `json:"attempt"`
-	ExecuteAfter *int64              `json:"executeAfter"` // it does not start before
-	CreatedAt    int64               `json:"createdAt"`
-	AssignedAt   *int64              `json:"assignedAt"`       // null while it waits
-	Node         *string             `json:"node"`             // null while it waits
-	Dependencies []string            `json:"dependencies"`     // executions that it waits for
-	Inputs       []string            `json:"inputs,omitempty"` // questions whose answers it waits for
-	Requires     map[string][]string `json:"requires"`
-	// Reason says why no session could take it, however many slots were free.
-	Reason *string `json:"reason"`
-}
-
 // Queue lists the queued and running executions of a workspace by id.
 func (c *Client) Queue(ctx context.Context, workspace string) (Document[map[string]Queued], error) {
 	return read[map[string]Queued](ctx, c, topic("workspaces", workspace, "queue"), nil)
-}
-
-// Session is one agent's registration.
-type Session struct {
-	Connected   bool                `json:"connected"`
-	Executing   int                 `json:"executing"`             // executions that it has now
-	Concurrency int                 `json:"concurrency"`           // its slots
-	PoolName    *string             `json:"poolName"`              // always null
-	Node        string              `json:"node"`                  // its name
-	NodeID      string              `json:"nodeId,omitempty"`      // of a node of the mesh, not of a worker; tasks may require node:ID
-	Targets     map[string][]string `json:"targets"`               // tasks and workflows that it serves, by module
-	Provides    map[string][]string `json:"provides"`              // its tags
-	Accepts     map[string][]string `json:"accepts"`               // tags of which an execution must require one
-	WorkerState *string             `json:"workerState"`           // draining, or null
-	Executions  int                 `json:"executions"`            // that it was ever given
-	SilentSince *int64              `json:"silentSince,omitempty"` // out of contact
-	// Resources are what tasks can need of it, by name.
-	Resources map[string]ResourceUse `json:"resources,omitempty"`
 }
 
 // Sessions lists the sessions of a workspace by id.

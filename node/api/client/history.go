@@ -6,44 +6,6 @@ import (
 	"encoding/json"
 )
 
-// Keep is what is kept of finished runs: until so many milliseconds after the end; of each workspace at most so many runs, and so
-// many bytes of packs.
-type Keep struct {
-	KeepMs    int64 `json:"keepMs"`
-	KeepRuns  int64 `json:"keepRuns"`
-	KeepBytes int64 `json:"keepBytes"`
-}
-
-// History says how much is archived of a project's finished runs.
-type History struct {
-	ArchiveAfterMs int64 `json:"archiveAfterMs"`
-	// PackAfterMs is the former name of ArchiveAfterMs. [Client.History] sets both.
-	PackAfterMs int64 `json:"-"`
-	Keep
-	// Values are kept of archived executions for their cache keys, in the whole mesh.
-	Values     int                         `json:"values"`
-	Workspaces map[string]*WorkspaceRecord `json:"workspaces"` // by id
-}
-
-// WorkspaceRecord says how much is archived of a workspace.
-type WorkspaceRecord struct {
-	Name    string `json:"name"`
-	Packs   int    `json:"packs"`   // files with archived runs
-	Runs    int    `json:"runs"`    // that are archived
-	Removed int    `json:"removed"` // runs that are not kept any more
-	Bytes   int64  `json:"bytes"`   // of the files, each copy
-	Oldest  *int64 `json:"oldest"`  // when the oldest run was created
-	Keep
-	// Workflows are those with bounds of their own, by module/target.
-	Workflows map[string]*WorkflowKeep `json:"workflows"`
-}
-
-// WorkflowKeep are the bounds of one workflow.
-type WorkflowKeep struct {
-	KeepMs   *int64 `json:"keepMs"`   // null where the workspace's bound holds
-	KeepRuns *int64 `json:"keepRuns"` // likewise
-}
-
 // HistoryChange says what is to hold from now on: fields that are nil stay. Without a workspace it is the mesh's, ArchiveAfterMs in any
 // case.
 type HistoryChange struct {

@@ -2,22 +2,6 @@ package client
 
 import "context"
 
-// Secret is an entry of a workspace's secrets. Values are never told.
-type Secret struct {
-	// WorkspaceID is where it was set: this workspace, or the nearest that it inherits from.
-	WorkspaceID string  `json:"workspaceId"`
-	SetAt       int64   `json:"setAt"`
-	SetBy       *string `json:"setBy"`
-	// Locked says that the value cannot be read, because the mesh was restored without the secret of the old one.
-	Locked bool `json:"locked,omitempty"`
-}
-
-// Rotated tells that the mesh has a new secret.
-type Rotated struct {
-	// AdminToken replaces the first token of the mesh, which ended with the old secret. It is empty if the mesh had none.
-	AdminToken string `json:"adminToken,omitempty"`
-}
-
 // Secrets lists the secrets of a workspace by name, those that it inherits too.
 func (c *Client) Secrets(ctx context.Context, workspace string) (Document[map[string]Secret], error) {
 	return read[map[string]Secret](ctx, c, topic("workspaces", workspace, "secrets"), nil)

@@ -22,28 +22,6 @@ const streamSilence = 45 * time.Second
 // ErrStop, returned by a callback, ends a stream without error.
 var ErrStop = errors.New("stop the stream")
 
-// RunEvent is a change of a run: the whole document (first, and after a reconnection), or the steps
-// that changed. With More the others follow at once.
-type RunEvent struct {
-	Index    uint64           `json:"index"`
-	Document *Run             `json:"document"`
-	Steps    map[string]*Step `json:"steps"`
-	More     bool             `json:"more"`
-}
-
-// Apply brings the document up to date with an event.
-func (r *Run) Apply(e RunEvent) {
-	if e.Document != nil {
-		*r = *e.Document
-	}
-	if r.Steps == nil {
-		r.Steps = map[string]*Step{}
-	}
-	for id, s := range e.Steps {
-		r.Steps[id] = s
-	}
-}
-
 // WatchRun calls f with the run document and then with each change. It returns when f does not return
 // nil, when the context ends, or when the node refuses; a broken connection is opened again.
 func (c *Client) WatchRun(ctx context.Context, workspace, run string, f func(RunEvent) error) error {
@@ -102,29 +80,6 @@ func (q LogQuery) path() string {
 		v.Set("patience", strconv.FormatInt(q.Patience.Milliseconds(), 10))
 	}
 	return withQuery("/logs", v)
-}
-
-// LogEntry is one line that an execution logged or printed. The order of the fields is the order in
-// which the CLI prints them.
-type LogEntry struct {
-	ExecutionID string           `json:"executionId"`
-	WorkspaceID string           `json:"workspaceId"`
-	Timestamp   int64            `json:"timestamp"`
-	Level       int              `json:"level"`
-	Template    *string          `json:"template"`
-	Values      map[string]Value `json:"values"`
-}
-
-// LogPage is a page of entries; Cursor, when set, asks for what comes behind it.
-type LogPage struct {
-	Logs   []LogEntry `json:"logs"`
-	Cursor *string    `json:"cursor"`
-
-	Earlier string `json:"earlier,omitempty"` // asks for what comes before it, if LogQuery.Last was given and there is something
-	Later   string `json:"later,omitempty"`   // is Cursor where that is not set
-	More    bool   `json:"more,omitempty"`    // there are lines that were not looked at
-	Reached int64  `json:"reached,omitempty"` // up to which time a search has come, ms
-	Silent  int    `json:"silent,omitempty"`  // how many nodes have not answered
 }
 
 // Logs reads at most 1000 entries.

@@ -2,16 +2,6 @@ package client
 
 import "context"
 
-// Workspace is an entry of the workspace list.
-type Workspace struct {
-	Name   string  `json:"name"`
-	BaseID *string `json:"baseId"`
-	State  string  `json:"state"` // active, paused or archived
-	// PausedAt is when it was paused, ms, and PausedBy who has done that, as far as that is known.
-	PausedAt int64  `json:"pausedAt,omitempty"`
-	PausedBy string `json:"pausedBy,omitempty"`
-}
-
 // Workspaces lists the workspaces by id, the archived ones too.
 func (c *Client) Workspaces(ctx context.Context) (Document[map[string]Workspace], error) {
 	return read[map[string]Workspace](ctx, c, topic("workspaces"), nil)

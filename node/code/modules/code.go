@@ -4,17 +4,16 @@ import (
 	"context"
 	"errors"
 
-	"github.com/coflux-mesh/coflux/node/internal/panics"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
 // deployedCode is code that is imported, or is being imported until ready is closed.
 type deployedCode struct {
 	ready       chan struct{}
-	environment []byte // of api.Code
+	environment []byte // of apitype.DeploymentCode
 	users       int    // requests that try it, and the node itself while it waits for the import
 	cancel      func() // ends the import
 	abandoned   bool   // cancel was called because nothing waited for the import any more
@@ -35,7 +34,7 @@ func (c *deployedCode) isReady() bool {
 
 // use imports code, unless that is done or under way, and waits for the result. The import is ended if every ctx that waits for it has ended. The code
 // stays at least until release is called.
-func (d *deployments) use(ctx context.Context, code api.Code) (c *deployedCode, release func(), err error) {
+func (d *deployments) use(ctx context.Context, code apitype.DeploymentCode) (c *deployedCode, release func(), err error) {
 	name := state.CodeOf(code.Deployment, code.Bundle, code.Imports, code.Environment)
 	d.mu.Lock()
 	for c = d.codes[name]; c != nil && c.abandoned && !c.isReady(); c = d.codes[name] { // its process has not ended yet
@@ -50,7 +49,7 @@ func (d *deployments) use(ctx context.Context, code api.Code) (c *deployedCode, 
 	if c == nil {
 		if why := d.suspicion(name); why != "" {
 			d.mu.Unlock()
-			return nil, nil, &api.Error{Code: api.CodeImportFailed, Message: why}
+			return nil, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: why}
 		}
 		loading, cancel := context.WithCancel(d.n.Life)
 		c = &deployedCode{ready: make(chan struct{}), environment: code.Environment, cancel: cancel}
@@ -84,7 +83,7 @@ func (d *deployments) use(ctx context.Context, code api.Code) (c *deployedCode, 
 }
 
 // load imports code and offers it.
-func (d *deployments) load(ctx context.Context, name string, code api.Code, c *deployedCode) {
+func (d *deployments) load(ctx context.Context, name string, code apitype.DeploymentCode, c *deployedCode) {
 	view := d.n.Store.View()
 	end, err := d.takeovers.begin(name, isNew(view, d.n.ServedWorkspace(view), name))
 	if err == nil {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
@@ -49,7 +49,7 @@ type trouble struct {
 }
 
 // bring fetches a bundle, unpacks it, and lets Python import its modules.
-func (d *deployments) bring(ctx context.Context, name string, code api.Code) (found pyexec.Discovery, size int64, err error) {
+func (d *deployments) bring(ctx context.Context, name string, code apitype.DeploymentCode) (found pyexec.Discovery, size int64, err error) {
 	if err := d.n.startPool(ctx); err != nil {
 		return found, 0, err
 	}
@@ -135,8 +135,8 @@ func (d *deployments) follow(ctx context.Context) {
 
 // needed gives the code that the node has to serve. Only the deployments are watched: if a version is neither current nor in use, nothing new can
 // use it.
-func (d *deployments) needed(v *state.View, workspace string) map[string]api.Code {
-	needed := map[string]api.Code{}
+func (d *deployments) needed(v *state.View, workspace string) map[string]apitype.DeploymentCode {
+	needed := map[string]apitype.DeploymentCode{}
 	var uses map[string]int
 	for deployment := range v.Deployments(workspace) {
 		if uses == nil {
@@ -145,7 +145,7 @@ func (d *deployments) needed(v *state.View, workspace string) map[string]api.Cod
 		for _, version := range deployment.Versions {
 			current := version.Number == deployment.Current().Number && len(deployment.Serves) > 0
 			if current || uses[version.Code] > 0 {
-				needed[version.Code] = api.Code{Deployment: deployment.Name, Bundle: version.BlobKey, Imports: version.Imports, Environment: version.Environment}
+				needed[version.Code] = apitype.DeploymentCode{Deployment: deployment.Name, Bundle: version.BlobKey, Imports: version.Imports, Environment: version.Environment}
 			}
 		}
 	}
@@ -185,7 +185,7 @@ func (d *deployments) fetch(ctx context.Context, view *state.View, workspace str
 	return again
 }
 
-func (d *deployments) try(ctx context.Context, name string, code api.Code) {
+func (d *deployments) try(ctx context.Context, name string, code apitype.DeploymentCode) {
 	_, release, err := d.use(ctx, code)
 	if err == nil {
 		release()

@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
@@ -72,7 +71,7 @@ func (m manifest) isAbout(flow state.Class, sessions []*state.Session) bool {
 }
 
 // lacks adds what this node says of a workflow that it does not offer.
-func (m manifest) lacks(flow state.Class, found *api.Missing) {
+func (m manifest) lacks(flow state.Class, found *apitype.MissingWorkflow) {
 	for _, mod := range m.Modules {
 		if flow.Module == mod.Name || strings.HasPrefix(flow.Module, mod.Name+".") {
 			found.Served = true
@@ -83,7 +82,7 @@ func (m manifest) lacks(flow state.Class, found *api.Missing) {
 }
 
 // Missing gives what the nodes of its workspace know of a workflow that is not registered.
-func (mods *Modules) Missing(v *state.View, flow state.Class) (found api.Missing) {
+func (mods *Modules) Missing(v *state.View, flow state.Class) (found apitype.MissingWorkflow) {
 	workspace := v.Workspace(flow.Workspace)
 	manifests := mods.Gossip.Manifests()
 	for _, member := range mods.Gossip.Members() {
@@ -106,18 +105,18 @@ func (mods *Modules) Missing(v *state.View, flow state.Class) (found api.Missing
 }
 
 // Describe adds the manifest of a node to its document.
-func Describe(content []byte, node *client.Node) {
+func Describe(content []byte, node *apitype.Node) {
 	if man, err := decodeManifest(content); err == nil {
 		node.Project, node.Workspace, node.Python, node.Platform = man.Project, man.Workspace, man.Python, man.Platform
 		for _, mod := range man.Modules {
-			shown := client.NodeModule{Name: mod.Name, Targets: len(mod.Targets), Error: client.OrNil(mod.Error), Serving: len(mod.Targets) > 0, Refused: mod.Refused}
+			shown := apitype.NodeModule{Name: mod.Name, Targets: len(mod.Targets), Error: apitype.OrNil(mod.Error), Serving: len(mod.Targets) > 0, Refused: mod.Refused}
 			if !shown.Serving {
 				shown.Plain = mod.Plain
 			}
 			node.Modules = append(node.Modules, shown)
 		}
 		for _, name := range slices.Sorted(maps.Keys(man.Deployed)) {
-			node.Modules = append(node.Modules, client.NodeModule{Name: name, Targets: man.Deployed[name], Serving: true})
+			node.Modules = append(node.Modules, apitype.NodeModule{Name: name, Targets: man.Deployed[name], Serving: true})
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/google/go-cmp/cmp"
 )
@@ -68,14 +68,14 @@ func TestLacks(t *testing.T) {
 	for _, c := range []struct {
 		reload       bool
 		module, name string
-		want         api.Missing
+		want         apitype.MissingWorkflow
 	}{
-		{false, "jobs.deco", "main", api.Missing{Served: true, Stale: true, Plain: true}},
-		{true, "jobs.deco", "other", api.Missing{Served: true}},
-		{false, "jobs", "main", api.Missing{Served: true, Stale: true}},
-		{false, "jobsite", "main", api.Missing{}},
+		{false, "jobs.deco", "main", apitype.MissingWorkflow{Served: true, Stale: true, Plain: true}},
+		{true, "jobs.deco", "other", apitype.MissingWorkflow{Served: true}},
+		{false, "jobs", "main", apitype.MissingWorkflow{Served: true, Stale: true}},
+		{false, "jobsite", "main", apitype.MissingWorkflow{}},
 	} {
-		var got api.Missing
+		var got apitype.MissingWorkflow
 		newManifest(Settings{Reload: c.reload}, d).lacks(state.Class{Module: c.module, Target: c.name}, &got)
 		if got != c.want {
 			t.Errorf("%s/%s: %+v", c.module, c.name, got)

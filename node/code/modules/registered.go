@@ -10,7 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -19,11 +19,11 @@ import (
 
 // Manifests are the workflows that modules have, as they are registered: module -> name -> definition. A module that can
 // not be imported is not among them.
-func Manifests(d pyexec.Discovery) map[string]map[string]client.Definition {
-	out := map[string]map[string]client.Definition{}
-	of := func(module string) map[string]client.Definition {
+func Manifests(d pyexec.Discovery) map[string]map[string]apitype.Definition {
+	out := map[string]map[string]apitype.Definition{}
+	of := func(module string) map[string]apitype.Definition {
 		if out[module] == nil {
-			out[module] = map[string]client.Definition{}
+			out[module] = map[string]apitype.Definition{}
 		}
 		return out[module]
 	}
@@ -53,7 +53,7 @@ func manifests(d pyexec.Discovery, before []scheduler.ModuleManifest) (out []sch
 	}
 	for _, m := range before {
 		if modules[m.Module] == nil && !broken[m.Module] {
-			modules[m.Module] = map[string]client.Definition{}
+			modules[m.Module] = map[string]apitype.Definition{}
 		}
 	}
 	var failed []error
@@ -99,24 +99,24 @@ func registrable(t pyexec.Target) error {
 }
 
 // definition is a workflow as the interface describes it.
-func definition(t pyexec.Target) client.Definition {
-	w := client.Definition{Parameters: []client.Parameter{}, WaitFor: append([]int{}, t.WaitFor...), Delay: int64(t.Delay), Recurrent: t.Recurrent, Timeout: int64(t.Timeout),
-		Requires: map[string][]string{}, Memo: bytes.Equal(t.Memo, []byte("true")), Instruction: client.OrNil(t.Instruction), Share: t.Share, Durable: t.Durable, Lease: int64(t.Lease), Priority: t.Priority, Schedule: t.Schedule, Watch: t.Watch, Trigger: t.Trigger}
+func definition(t pyexec.Target) apitype.Definition {
+	w := apitype.Definition{Parameters: []apitype.Parameter{}, WaitFor: append([]int{}, t.WaitFor...), Delay: int64(t.Delay), Recurrent: t.Recurrent, Timeout: int64(t.Timeout),
+		Requires: map[string][]string{}, Memo: bytes.Equal(t.Memo, []byte("true")), Instruction: apitype.OrNil(t.Instruction), Share: t.Share, Durable: t.Durable, Lease: int64(t.Lease), Priority: t.Priority, Schedule: t.Schedule, Watch: t.Watch, Trigger: t.Trigger}
 	maps.Copy(w.Requires, t.Requires)
 	for _, p := range t.Parameters {
-		w.Parameters = append(w.Parameters, client.Parameter{Name: p.Name, Default: p.Default, Annotation: p.Annotation, Optional: p.Optional, Schema: p.Schema})
+		w.Parameters = append(w.Parameters, apitype.Parameter{Name: p.Name, Default: p.Default, Annotation: p.Annotation, Optional: p.Optional, Schema: p.Schema})
 	}
 	if c := t.Cache; c != nil {
-		w.Cache = &client.Cache{Params: c.Params, MaxAge: (*int64)(c.MaxAgeMS), Namespace: client.OrNil(c.Namespace), Version: client.OrNil(c.Version)}
+		w.Cache = &apitype.Cache{Params: c.Params, MaxAge: (*int64)(c.MaxAgeMS), Namespace: apitype.OrNil(c.Namespace), Version: apitype.OrNil(c.Version)}
 	}
 	if l := t.Limits; l != nil {
-		w.Limits = &client.Limits{Memory: l.Memory, CPU: l.CPU, Files: l.Files}
+		w.Limits = &apitype.Limits{Memory: l.Memory, CPU: l.CPU, Files: l.Files}
 	}
 	if t.Defer != nil {
-		w.Defer = &client.Defer{Params: t.Defer.Params}
+		w.Defer = &apitype.Defer{Params: t.Defer.Params}
 	}
 	if r := t.Retries; r != nil {
-		w.Retries = &client.Retries{Limit: r.Limit, BackoffMin: int64(r.BackoffMinMS), BackoffMax: int64(r.BackoffMaxMS)}
+		w.Retries = &apitype.Retries{Limit: r.Limit, BackoffMin: int64(r.BackoffMinMS), BackoffMax: int64(r.BackoffMaxMS)}
 	}
 	return w
 }
@@ -159,7 +159,7 @@ func hasOptions(o state.Options) bool {
 
 // registered reads a stored workflow as it was given when it was registered.
 func registered(row *state.Workflow) scheduler.WorkflowDefinition {
-	var d client.Definition
+	var d apitype.Definition
 	if err := json.Unmarshal(row.Definition, &d); err != nil {
 		return scheduler.WorkflowDefinition{Name: row.Name, Definition: row.Definition, Options: row.Options}
 	}
@@ -188,7 +188,7 @@ func Log(log hclog.Logger, d pyexec.Discovery) {
 			continue
 		}
 		if len(m.Targets) == 0 {
-			log.Warn("module has no tasks and no workflows: "+client.WithoutTargets(m.Plain), "module", m.Name)
+			log.Warn("module has no tasks and no workflows: "+apitype.WithoutTargets(m.Plain), "module", m.Name)
 			continue
 		}
 		log.Info("module served", "module", m.Name, "targets", len(m.Targets), "generation", d.Generation)

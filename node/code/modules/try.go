@@ -9,8 +9,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/environment"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/pyexec"
@@ -18,7 +17,7 @@ import (
 )
 
 // TryCode implements api.Modules.
-func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, code api.Code) (modules []scheduler.ModuleManifest, size int64, release func(), err error) {
+func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, code apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error) {
 	if err := mods.mayTry(workspace, code.Environment); err != nil {
 		return nil, 0, nil, err
 	}
@@ -26,7 +25,7 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 	if err != nil {
 		var failed *pyexec.ImportError
 		if errors.As(err, &failed) {
-			err = &api.Error{Code: api.CodeImportFailed, Message: err.Error(), Details: map[string]string{"traceback": failed.Traceback}}
+			err = &apitype.Error{Code: apitype.CodeImportFailed, Message: err.Error(), Details: map[string]string{"traceback": failed.Traceback}}
 		}
 		return nil, 0, nil, err
 	}
@@ -52,11 +51,11 @@ func (mods *Modules) mayTry(workspace *state.Workspace, spec json.RawMessage) er
 	}
 	switch {
 	case len(hosts) > 0:
-		return &api.Error{Code: api.CodeImportFailed, Message: "this node does not run this code in the workspace " + workspace.Name, Hint: "ask another node", Ask: hosts[rand.IntN(len(hosts))]}
+		return &apitype.Error{Code: apitype.CodeImportFailed, Message: "this node does not run this code in the workspace " + workspace.Name, Hint: "ask another node", Ask: hosts[rand.IntN(len(hosts))]}
 	case serves:
 		return nil // it says why it cannot
 	}
-	return &api.Error{Code: api.CodeImportFailed, Message: "no node runs code of the workspace " + workspace.Name + " now, so nothing can try it",
+	return &apitype.Error{Code: apitype.CodeImportFailed, Message: "no node runs code of the workspace " + workspace.Name + " now, so nothing can try it",
 		Hint: "start a node with --workspace " + workspace.Name + " on a machine that has Python, or deploy to another workspace"}
 }
 
@@ -95,16 +94,16 @@ func deployable(d pyexec.Discovery) ([]scheduler.ModuleManifest, error) {
 	var plain []string
 	for _, m := range d.Modules {
 		if len(m.Refused) > 0 {
-			return nil, &api.Error{Code: api.CodeImportFailed, Message: m.Refused[0]}
+			return nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: m.Refused[0]}
 		}
 		plain = append(plain, m.Plain...)
 	}
 	if len(Declared(d)) == 0 {
-		return nil, &api.Error{Code: api.CodeImportFailed, Message: "the modules have no tasks and no workflows", Hint: client.WithoutTargets(plain)}
+		return nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "the modules have no tasks and no workflows", Hint: apitype.WithoutTargets(plain)}
 	}
 	modules, err := manifests(d, nil)
 	if err != nil {
-		return nil, &api.Error{Code: api.CodeImportFailed, Message: err.Error()}
+		return nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: err.Error()}
 	}
 	for _, t := range Declared(d) {
 		if !slices.ContainsFunc(modules, func(m scheduler.ModuleManifest) bool { return m.Module == t.Module }) {
@@ -115,9 +114,9 @@ func deployable(d pyexec.Discovery) ([]scheduler.ModuleManifest, error) {
 }
 
 // CodeHosts implements api.Modules.
-func (mods *Modules) CodeHosts(workspace *state.Workspace, code string) (hosts []api.CodeHost) {
+func (mods *Modules) CodeHosts(workspace *state.Workspace, code string) (hosts []apitype.DeploymentHost) {
 	for member, m := range mods.serving(workspace) {
-		hosts = append(hosts, api.CodeHost{ID: member.ID, Name: member.Name, Trouble: m.Troubles[code]})
+		hosts = append(hosts, apitype.DeploymentHost{ID: member.ID, Name: member.Name, Trouble: m.Troubles[code]})
 	}
 	return hosts
 }

@@ -10,15 +10,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/transport"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/errgroup"
 )
 
 // The secret of the mesh is replaced in three steps: all nodes learn the next secret, then use it, then refuse the last one. One node leads them, and
@@ -91,7 +90,7 @@ func (rep *Replacer) tellStep(ctx context.Context, id string, s *transport.Secre
 // Replace gives the mesh another secret. It returns the first token of the mesh if there was one, which ends with the old secret.
 func (rep *Replacer) Replace(ctx context.Context) (first string, err error) {
 	if rep.Loopback && sharesUserSecret(rep.Now(), userSecretDirs()) {
-		return "", &api.Error{Code: scheduler.CodeBadRequest, Message: "the nodes of this mesh are on loopback and use the secret of their user, which others cannot reach"}
+		return "", &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the nodes of this mesh are on loopback and use the secret of their user, which others cannot reach"}
 	}
 	ctx, cancel := context.WithTimeout(ctx, replaceTime)
 	defer cancel()
@@ -154,7 +153,7 @@ func (rep *Replacer) everyNode(ctx context.Context, ask func(ctx context.Context
 	}
 	if len(away) > 0 {
 		slices.Sort(away)
-		return &api.Error{Code: scheduler.CodeUnavailable, Message: fmt.Sprintf("every node has to learn the new secret, and these are away: %s", strings.Join(away, ", ")),
+		return &apitype.Error{Code: scheduler.CodeUnavailable, Message: fmt.Sprintf("every node has to learn the new secret, and these are away: %s", strings.Join(away, ", ")),
 			Hint: "start them, or remove them with 'coflux nodes remove'; then ask again"}
 	}
 	g, ctx := errgroup.WithContext(ctx)
@@ -170,7 +169,7 @@ func unfinished(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &api.Error{Code: scheduler.CodeUnavailable, Message: "a node did not take the new secret: " + err.Error(), Hint: "the mesh works on; ask again to finish it"}
+	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "a node did not take the new secret: " + err.Error(), Hint: "the mesh works on; ask again to finish it"}
 }
 
 // replaceFirstToken revokes the first tokens of earlier secrets. If there were any, it creates that of the present secret.

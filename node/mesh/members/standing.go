@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/mesh/gossip"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
@@ -34,7 +34,7 @@ type Standings struct {
 	Waiting func() map[string]string // by node that is to go, what its removal waits for
 
 	mu   sync.Mutex // guards the rest; held during a request to the leader, so that all callers share the answer
-	last api.Standing
+	last apitype.Standing
 	at   time.Time
 	of   []consensus.Server // the configuration that the answer was about
 }
@@ -48,7 +48,7 @@ func (st *Standings) Routes() peers.Routes {
 
 // Now tells how many more nodes the mesh may lose. The leader computes it, because only the leader knows the health of the voters. Without a leader, a
 // node says what it sees.
-func (st *Standings) Now(ctx context.Context) api.Standing {
+func (st *Standings) Now(ctx context.Context) apitype.Standing {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	servers := st.Host.Servers()
@@ -58,7 +58,7 @@ func (st *Standings) Now(ctx context.Context) api.Standing {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), Patience) // others get this answer, too
 	defer cancel()
 	leader, _, self := st.Host.Leader()
-	var now api.Standing
+	var now apitype.Standing
 	var err error
 	if self {
 		now, err = st.ofLeader(ctx)
@@ -73,18 +73,18 @@ func (st *Standings) Now(ctx context.Context) api.Standing {
 }
 
 // withoutLeader does not promise that the mesh survives a loss: gossip notices a death only after a while, and the dead node may be the leader.
-func withoutLeader(s api.Standing) api.Standing {
+func withoutLeader(s apitype.Standing) apitype.Standing {
 	if s.Survives > 0 {
-		return api.Standing{Text: "may not survive a loss now: no leader has heard from all voters yet; ask again in a few seconds"}
+		return apitype.Standing{Text: "may not survive a loss now: no leader has heard from all voters yet; ask again in a few seconds"}
 	}
 	return s
 }
 
 // ofLeader is computed by the leader; a node that does not lead gives an error.
-func (st *Standings) ofLeader(ctx context.Context) (api.Standing, error) {
+func (st *Standings) ofLeader(ctx context.Context) (apitype.Standing, error) {
 	servers, ok := st.Host.Standing()
 	if !ok {
-		return api.Standing{}, leader.ErrNotLeading
+		return apitype.Standing{}, leader.ErrNotLeading
 	}
 	for i, server := range servers.Servers { // gossip hears at once of a node that stops
 		if m, ok := st.Gossip.Lookup(server.ID); ok && m.State == gossip.Gone {
@@ -96,7 +96,7 @@ func (st *Standings) ofLeader(ctx context.Context) (api.Standing, error) {
 	return now, nil
 }
 
-func (st *Standings) askLeader(ctx context.Context, leader string) (now api.Standing, err error) {
+func (st *Standings) askLeader(ctx context.Context, leader string) (now apitype.Standing, err error) {
 	if leader == "" {
 		return now, peers.ErrNoQuorum
 	}
@@ -142,7 +142,7 @@ func (st *Standings) around(ctx context.Context) Around {
 }
 
 // Describe says how many more losses the mesh survives, and why. Nothing else computes this.
-func Describe(s consensus.Standing, name func(id string) string, around Around) api.Standing {
+func Describe(s consensus.Standing, name func(id string) string, around Around) apitype.Standing {
 	voters, there, spare := 0, 0, 0
 	var stopping []string
 	var missing []consensus.ServerStanding
@@ -161,7 +161,7 @@ func Describe(s consensus.Standing, name func(id string) string, around Around) 
 			voters, missing = voters+1, append(missing, srv)
 		}
 	}
-	out := api.Standing{Survives: there - (voters/2 + 1)}
+	out := apitype.Standing{Survives: there - (voters/2 + 1)}
 	spared := out.Survives
 	if spared > 0 {
 		out.Survives = max(0, spared-len(stopping))

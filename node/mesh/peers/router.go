@@ -10,7 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus"
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -25,7 +25,7 @@ const leaderless = 3 * time.Second
 
 // ErrNoQuorum means that no leader with a majority could be reached in time. The request may have been decided or not. If it is repeated with the same
 // id, it is done once.
-var ErrNoQuorum error = api.NoQuorum()
+var ErrNoQuorum error = apitype.NoQuorum()
 
 // Router sends requests and questions for a read index to the leader, whichever node that is.
 type Router struct {

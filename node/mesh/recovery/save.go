@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/mesh/peers"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
@@ -49,7 +49,7 @@ type Blobs interface {
 
 // Save writes the state with everything that was committed before the call, and the blobs that it names, except for those of the base. The mesh works on
 // meanwhile, and removes none of these blobs until they are written.
-func (s *Saver) Save(ctx context.Context, w io.Writer, q api.BackupQuery) error {
+func (s *Saver) Save(ctx context.Context, w io.Writer, q apitype.BackupQuery) error {
 	without := map[string]bool{}
 	if q.Without != "" {
 		keys, err := s.Archive.References(ctx, q.Without)

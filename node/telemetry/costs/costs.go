@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 )
 
@@ -99,20 +99,20 @@ func (r *row) add(run *archive.Run, c archive.Cost) {
 }
 
 // Document has at most so many rows, those with the most processor time first. The charts go from since to until.
-func (s *Sum) Document(since, until int64, most int) client.Costs {
+func (s *Sum) Document(since, until int64, most int) apitype.Costs {
 	names := slices.SortedFunc(maps.Keys(s.rows), func(a, b string) int {
 		return cmp.Or(cmp.Compare(s.rows[b].sum.CPU, s.rows[a].sum.CPU), strings.Compare(a, b))
 	})
-	doc := client.Costs{By: s.by, Since: since, Until: until, Rows: []client.Cost{}, More: max(0, len(names)-most), Total: s.total.document("", since, until)}
+	doc := apitype.Costs{By: s.by, Since: since, Until: until, Rows: []apitype.Cost{}, More: max(0, len(names)-most), Total: s.total.document("", since, until)}
 	for _, name := range names[:len(names)-doc.More] {
 		doc.Rows = append(doc.Rows, s.rows[name].document(name, since, until))
 	}
 	return doc
 }
 
-func (r *row) document(name string, since, until int64) client.Cost {
+func (r *row) document(name string, since, until int64) apitype.Cost {
 	slices.SortFunc(r.samples, func(a, b sample) int { return cmp.Compare(a.at, b.at) })
-	doc := client.Cost{Name: name, Runs: len(r.samples), Attempts: int(r.sum.Attempts), OutOfMemory: int(r.sum.Starved), MemoryMiBSeconds: r.sum.MemoryTime,
+	doc := apitype.Cost{Name: name, Runs: len(r.samples), Attempts: int(r.sum.Attempts), OutOfMemory: int(r.sum.Starved), MemoryMiBSeconds: r.sum.MemoryTime,
 		CPUMs: r.sum.CPU / 1000, ReadBytes: r.sum.Read, WrittenBytes: r.sum.Written, MemoryHighest: r.sum.Memory, Exact: r.sum.Exact,
 		CPUMsOverTime: make([]int64, periods), MemoryOverTime: make([]int64, periods)}
 	var cpu, memory []int64

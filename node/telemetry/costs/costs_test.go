@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 )
 
 // added adds up six runs of a report that grows, the latest first, and one run of something else.
-func added(t *testing.T, by string, most int) client.Costs {
+func added(t *testing.T, by string, most int) apitype.Costs {
 	t.Helper()
 	sum, err := NewSum(by)
 	if err != nil {

@@ -7,10 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
-
-	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 const (
@@ -27,7 +26,7 @@ type Machine struct {
 	read func() (mark, error)
 	mu   sync.Mutex // guards the rest
 	past []mark
-	last *client.MachineUse // what Use has said when it was seen
+	last *apitype.MachineUse // what Use has said when it was seen
 	seen time.Time
 }
 
@@ -86,7 +85,7 @@ func (m *Machine) Watch(ctx context.Context) {
 }
 
 // Use is the last hour until now; nil if nothing is known. Other nodes ask all the time, so an answer is good for a second.
-func (m *Machine) Use() *client.MachineUse {
+func (m *Machine) Use() *apitype.MachineUse {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if time.Since(m.seen) >= time.Second {
@@ -95,7 +94,7 @@ func (m *Machine) Use() *client.MachineUse {
 	return m.last
 }
 
-func (m *Machine) use() *client.MachineUse {
+func (m *Machine) use() *apitype.MachineUse {
 	now, err := m.read()
 	if err != nil || len(m.past) == 0 {
 		return nil
@@ -104,7 +103,7 @@ func (m *Machine) use() *client.MachineUse {
 	if now.at.Sub(marks[len(marks)-1].at) >= least {
 		marks = append(marks, now)
 	}
-	u := &client.MachineUse{CPU: []int{}, Memory: []int{}, MemoryUsed: now.used, MemoryTotal: now.total}
+	u := &apitype.MachineUse{CPU: []int{}, Memory: []int{}, MemoryUsed: now.used, MemoryTotal: now.total}
 	for i := 1; i < len(marks); i++ {
 		before, after := marks[i-1], marks[i]
 		u.CPU, u.Memory = append(u.CPU, percent(after.busy-before.busy, after.all-before.all)), append(u.Memory, percent(float64(after.used), float64(after.total)))

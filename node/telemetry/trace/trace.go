@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -18,7 +18,7 @@ type Tracer struct {
 	Commits prometheus.Histogram
 
 	mu   sync.Mutex // guards the rest
-	ring []client.TraceEvent
+	ring []apitype.TraceEvent
 	next int
 }
 
@@ -37,7 +37,7 @@ func (t *Tracer) Noted(execution, stage string, at time.Time) {
 	if t == nil || execution == "" {
 		return
 	}
-	e := client.TraceEvent{ExecutionID: execution, Stage: stage, Node: t.node, At: at.UnixNano()}
+	e := apitype.TraceEvent{ExecutionID: execution, Stage: stage, Node: t.node, At: at.UnixNano()}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.ring) < traceRing {
@@ -49,7 +49,7 @@ func (t *Tracer) Noted(execution, stage string, at time.Time) {
 }
 
 // Of gives the stages of one execution, in the order in which they were noted.
-func (t *Tracer) Of(execution string) (events []client.TraceEvent) {
+func (t *Tracer) Of(execution string) (events []apitype.TraceEvent) {
 	if t == nil {
 		return nil
 	}

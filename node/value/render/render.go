@@ -14,13 +14,13 @@ import (
 	"strings"
 	"unicode/utf16"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
 // Renderer turns the encoded data of a value into JSON for people and programs.
 type Renderer struct {
-	References []client.Reference
+	References []apitype.Reference
 	Load       func(key string) ([]byte, error)
 	Err        error // the first one of Load
 	Brief      bool  // for people alone: objects as Python prints them, and nothing is loaded
@@ -159,14 +159,14 @@ func (r *Renderer) dict(pairs []any) string {
 }
 
 // reference writes what a value refers to, with the id by which a command finds it.
-func (r *Renderer) reference(ref client.Reference, printed string) string {
+func (r *Renderer) reference(ref apitype.Reference, printed string) string {
 	switch ref.Type {
 	case "execution":
 		return enclose("{", []string{member("execution", ref.ExecutionID), member("target", ref.Module+"/"+ref.Target)}, "}")
 	case "input":
 		return enclose("{", []string{member("input", ref.InputID)}, "}")
 	case "asset":
-		a := client.AssetSummary{Name: ref.Name, TotalCount: ref.TotalCount, TotalSize: ref.TotalSize}
+		a := apitype.AssetSummary{Name: ref.Name, TotalCount: ref.TotalCount, TotalSize: ref.TotalSize}
 		if ref.Asset != nil {
 			a = *ref.Asset
 		}
@@ -186,7 +186,7 @@ func member(name string, value any) string {
 }
 
 // fragment writes a part that is a blob of its own, with what Python prints of it if that is known. Models are JSON, and so can numbers be that JSON does not have.
-func (r *Renderer) fragment(ref client.Reference, printed string) string {
+func (r *Renderer) fragment(ref apitype.Reference, printed string) string {
 	var metadata struct{ Type, Model string }
 	_ = json.Unmarshal(ref.Metadata, &metadata) // what is missing is not shown
 	isNumber := ref.Format == "pickle" && metadata.Type == "float" && ref.Size < 64

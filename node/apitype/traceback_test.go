@@ -1,4 +1,4 @@
-package client
+package apitype
 
 import (
 	"strings"

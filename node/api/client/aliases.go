@@ -1,0 +1,152 @@
+package client
+
+import "github.com/coflux-mesh/coflux/node/apitype"
+
+// The documents of the API. Package apitype declares and describes them.
+type (
+	Actor             = apitype.Actor
+	Alert             = apitype.Alert
+	Asset             = apitype.Asset
+	AssetEntry        = apitype.AssetEntry
+	AssetFile         = apitype.AssetFile
+	AssetSummary      = apitype.AssetSummary
+	Audit             = apitype.Audit
+	AuditEntry        = apitype.AuditEntry
+	Awaited           = apitype.Awaited
+	BatchItem         = apitype.BatchItem
+	Bound             = apitype.Bound
+	Cache             = apitype.Cache
+	Calendar          = apitype.Calendar
+	CalendarDay       = apitype.CalendarDay
+	CalendarImport    = apitype.CalendarImport
+	Cause             = apitype.Cause
+	Child             = apitype.Child
+	Configuration     = apitype.Configuration
+	Cost              = apitype.Cost
+	Costs             = apitype.Costs
+	DeclaredLimit     = apitype.DeclaredLimit
+	Defer             = apitype.Defer
+	Definition        = apitype.Definition
+	Dependency        = apitype.Dependency
+	Deployed          = apitype.Deployed
+	Deployment        = apitype.Deployment
+	DeploymentVersion = apitype.DeploymentVersion
+	Desk              = apitype.Desk
+	DeskFile          = apitype.DeskFile
+	DeskFiles         = apitype.DeskFiles
+	DeskResult        = apitype.DeskResult
+	DeskRun           = apitype.DeskRun
+	DeskStarted       = apitype.DeskStarted
+	DeskValue         = apitype.DeskValue
+	DeskWorkflow      = apitype.DeskWorkflow
+	Discovery         = apitype.Discovery
+	Drain             = apitype.Drain
+	Each              = apitype.Each
+	ExactValue        = apitype.ExactValue
+	ExecRef           = apitype.ExecRef
+	Execution         = apitype.Execution
+	Failure           = apitype.Failure
+	Fault             = apitype.Fault
+	File              = apitype.File
+	FinishedCall      = apitype.FinishedCall
+	Frame             = apitype.Frame
+	Grant             = apitype.Grant
+	History           = apitype.History
+	Hour              = apitype.Hour
+	Input             = apitype.Input
+	InputResponse     = apitype.InputResponse
+	InputSummary      = apitype.InputSummary
+	Issuer            = apitype.Issuer
+	JoinToken         = apitype.JoinToken
+	Keep              = apitype.Keep
+	LatestRun         = apitype.LatestRun
+	Limit             = apitype.Limit
+	Limits            = apitype.Limits
+	LogEntry          = apitype.LogEntry
+	LogPage           = apitype.LogPage
+	Look              = apitype.Look
+	MachineUse        = apitype.MachineUse
+	MetricDefinition  = apitype.MetricDefinition
+	MetricPage        = apitype.MetricPage
+	MetricPoint       = apitype.MetricPoint
+	Node              = apitype.Node
+	NodeModule        = apitype.NodeModule
+	Nodes             = apitype.Nodes
+	Observation       = apitype.Observation
+	OpenedLink        = apitype.OpenedLink
+	Parameter         = apitype.Parameter
+	Queued            = apitype.Queued
+	Reference         = apitype.Reference
+	Removal           = apitype.Removal
+	Repair            = apitype.Repair
+	Repaired          = apitype.Repaired
+	Rerun             = apitype.Rerun
+	ResourceUse       = apitype.ResourceUse
+	Result            = apitype.Result
+	Retries           = apitype.Retries
+	Rotated           = apitype.Rotated
+	Run               = apitype.Run
+	RunBrief          = apitype.RunBrief
+	RunEvent          = apitype.RunEvent
+	RunPage           = apitype.RunPage
+	RunSummary        = apitype.RunSummary
+	RunningLimit      = apitype.RunningLimit
+	Schedule          = apitype.Schedule
+	ScheduleOutcome   = apitype.ScheduleOutcome
+	Secret            = apitype.Secret
+	Session           = apitype.Session
+	SetLimit          = apitype.SetLimit
+	Source            = apitype.Source
+	Step              = apitype.Step
+	StepObservations  = apitype.StepObservations
+	StepValues        = apitype.StepValues
+	StrandedRun       = apitype.StrandedRun
+	StreamFacts       = apitype.StreamFacts
+	StreamPage        = apitype.StreamPage
+	Submitted         = apitype.Submitted
+	Tested            = apitype.Tested
+	Token             = apitype.Token
+	TraceEvent        = apitype.TraceEvent
+	Trigger           = apitype.Trigger
+	TriggeredRun      = apitype.TriggeredRun
+	Usage             = apitype.Usage
+	Value             = apitype.Value
+	Webhook           = apitype.Webhook
+	WebhookSecret     = apitype.WebhookSecret
+	Why               = apitype.Why
+	Workflow          = apitype.Workflow
+	WorkflowKeep      = apitype.WorkflowKeep
+	WorkflowSummary   = apitype.WorkflowSummary
+	Workspace         = apitype.Workspace
+	WorkspaceRecord   = apitype.WorkspaceRecord
+)
+
+// The values of Result.Type.
+const (
+	ResultValue     = apitype.ResultValue
+	ResultError     = apitype.ResultError
+	ResultTimeout   = apitype.ResultTimeout
+	ResultAbandoned = apitype.ResultAbandoned
+	ResultCancelled = apitype.ResultCancelled
+	ResultSuspended = apitype.ResultSuspended
+	ResultRecurred  = apitype.ResultRecurred
+	ResultCached    = apitype.ResultCached
+	ResultDeferred  = apitype.ResultDeferred
+	ResultSpawned   = apitype.ResultSpawned
+)
+
+// FileTitle is the title that the Python package gives to the schema of a File.
+const FileTitle = apitype.FileTitle
+
+// RoleOther is the role of a node that knows the secret of this mesh but belongs to another one.
+const RoleOther = apitype.RoleOther
+
+// OrNil returns a pointer to s, or nil if s is empty.
+func OrNil(s string) *string { return apitype.OrNil(s) }
+
+// Raised returns the innermost frame in the user's own code, or else the innermost frame, or nil.
+func Raised(frames []Frame) *Frame { return apitype.Raised(frames) }
+
+// WithoutTargets returns a hint for a module that has no tasks and no workflows. plain lists its
+// functions as MODULE/FUNCTION.
+func WithoutTargets(plain []string) string { return apitype.WithoutTargets(plain) }

@@ -1,0 +1,20 @@
+package apitype
+
+// AuditEntry is one request that a client has made of a node.
+type AuditEntry struct {
+	Time    int64             `json:"time"`            // milliseconds since 1970
+	Node    string            `json:"node"`            // name of the node that the client spoke to
+	Who     string            `json:"who"`             // name of the token, or for example "anonymous"
+	Token   string            `json:"token,omitempty"` // its id
+	Role    string            `json:"role,omitempty"`
+	From    string            `json:"from"`            // address of the client
+	Request string            `json:"request"`         // method and route
+	Outcome string            `json:"outcome"`         // "allowed", or the code of the error
+	About   map[string]string `json:"about,omitempty"` // for example runId, workspaceId, module, requestId
+}
+
+// Audit is what the nodes have noted, the oldest first. Missing are nodes that did not answer.
+type Audit struct {
+	Entries []AuditEntry `json:"entries"` // the oldest first
+	Missing []string     `json:"missing"` // names of nodes that did not answer
+}

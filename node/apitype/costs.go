@@ -1,0 +1,92 @@
+package apitype
+
+import (
+	"encoding/csv"
+	"io"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// Usage is what an execution has used, with all processes that it has started. Sizes are bytes.
+type Usage struct {
+	CPUMs        float64 `json:"cpuMs"` // processor time
+	ReadBytes    int64   `json:"readBytes"`
+	WrittenBytes int64   `json:"writtenBytes"`
+	// Memory is the most that it had at once. It may have had more, unless Exact is set. It is left out for a call in a process that had as much before.
+	Memory int64 `json:"memory,omitempty"`
+	Exact  bool  `json:"exact,omitempty"`
+	// MemoryOf is how much it could have had: its limit, or else the memory of its node. It is left out if Memory is below 64 MiB.
+	MemoryOf int64 `json:"memoryOf,omitempty"`
+	// OutOfMemory says that the kernel has ended one of its processes because the machine had no more memory.
+	OutOfMemory bool `json:"outOfMemory,omitempty"`
+}
+
+// Costs say what the finished attempts of some runs have used.
+type Costs struct {
+	By    string `json:"by"`
+	Since int64  `json:"since"` // the runs were started from then on, ms
+	Until int64  `json:"until"`
+	Rows  []Cost `json:"rows"` // those with the most processor time first
+	More  int    `json:"more"` // rows that were left out; the total has them
+	Total Cost   `json:"total"`
+}
+
+// Cost is what one workflow, task, person, label or node has used. Sizes are bytes.
+type Cost struct {
+	Name        string `json:"name"` // empty for runs without a person or label
+	Runs        int    `json:"runs"`
+	Attempts    int    `json:"attempts"`
+	OutOfMemory int    `json:"outOfMemory"` // attempts
+	CPUMs       int64  `json:"cpuMs"`       // processor time of all of them
+	CPUMsMedian int64  `json:"cpuMsMedian"` // of a run
+	// CPUTrend is by how many percent the median of the later half of the runs is above that of the earlier half; null for fewer than six runs.
+	CPUTrend *int `json:"cpuTrend"`
+	// MemoryHighest is the most that one attempt had. It may have had more, unless Exact is set.
+	MemoryHighest int64 `json:"memoryHighest"`
+	Exact         bool  `json:"exact"`
+	MemoryMedian  int64 `json:"memoryMedian"` // of the highest in each run
+	MemoryTrend   *int  `json:"memoryTrend"`  // like cpuTrend
+	// MemoryMiBSeconds is the highest memory of each attempt times its duration, added up.
+	MemoryMiBSeconds int64 `json:"memoryMiBSeconds"`
+	ReadBytes        int64 `json:"readBytes"`
+	WrittenBytes     int64 `json:"writtenBytes"`
+	// CPUMsOverTime and MemoryOverTime have the sum and the highest value for each of 30 equal parts of the time.
+	CPUMsOverTime  []int64 `json:"cpuMsOverTime"`
+	MemoryOverTime []int64 `json:"memoryOverTime"`
+}
+
+// WriteCSV writes the rows for a spreadsheet. All figures are whole numbers, because spreadsheets differ in their decimal sign.
+func (c Costs) WriteCSV(w io.Writer) error {
+	lines := [][]string{{cell(c.By), "runs", "attempts", "out_of_memory", "processor_ms", "processor_ms_median", "processor_trend_percent", "memory_bytes_median",
+		"memory_bytes_highest", "memory_exact", "memory_trend_percent", "memory_mib_seconds", "read_bytes", "written_bytes"}}
+	whole := func(n int64) string { return strconv.FormatInt(n, 10) }
+	percent := func(n *int) string {
+		if n == nil {
+			return ""
+		}
+		return strconv.Itoa(*n)
+	}
+	for _, r := range c.Rows {
+		lines = append(lines, []string{cell(r.Name), strconv.Itoa(r.Runs), strconv.Itoa(r.Attempts), strconv.Itoa(r.OutOfMemory), whole(r.CPUMs), whole(r.CPUMsMedian), percent(r.CPUTrend),
+			whole(r.MemoryMedian), whole(r.MemoryHighest), strconv.FormatBool(r.Exact), percent(r.MemoryTrend), whole(r.MemoryMiBSeconds), whole(r.ReadBytes), whole(r.WrittenBytes)})
+	}
+	if _, err := io.WriteString(w, "\ufeff"); err != nil { // without it, Excel does not take the file for UTF-8
+		return err
+	}
+	return csv.NewWriter(w).WriteAll(lines)
+}
+
+// cell keeps a text from being taken for a formula, a number or a date. Spreadsheets that split lines at semicolons or tabs would begin a cell after those, too.
+func cell(text string) string {
+	var b strings.Builder
+	begins := true
+	for i, r := range text {
+		if begins && (strings.ContainsRune(`=+-@"`, r) || i == 0 && !unicode.IsLetter(r) && r != '_') {
+			b.WriteByte('\'')
+		}
+		b.WriteRune(r)
+		begins = strings.ContainsRune(";\t\r\n", r) || begins && r == ' '
+	}
+	return b.String()
+}

@@ -1,0 +1,20 @@
+package apitype
+
+import (
+	"bytes"
+	"encoding/json"
+)
+
+// FileTitle is the title that the Python package gives to the schema of a File.
+const FileTitle = "a file"
+
+// File is an uploaded file. As it is, it is the argument for a parameter that is annotated with File.
+type File struct {
+	Asset string `json:"asset"` // the id of the asset that has the file
+}
+
+// TakesFiles tells whether File is the annotation of the parameter, or a part of it.
+func (p Parameter) TakesFiles() bool {
+	var compact bytes.Buffer
+	return json.Compact(&compact, p.Schema) == nil && bytes.Contains(compact.Bytes(), []byte(`"title":"`+FileTitle+`"`))
+}

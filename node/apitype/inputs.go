@@ -1,0 +1,33 @@
+package apitype
+
+import "encoding/json"
+
+// InputSummary is an entry of the list of inputs.
+type InputSummary struct {
+	RunID     string              `json:"runId"`
+	CreatedAt int64               `json:"createdAt"`
+	Title     *string             `json:"title"`
+	Requires  map[string][]string `json:"requires"`
+}
+
+// Input is a question to a person.
+type Input struct {
+	Key          *string             `json:"key"`
+	Template     string              `json:"template"`
+	Placeholders map[string]*Value   `json:"placeholders"`
+	Schema       *string             `json:"schema"` // JSON Schema as JSON text
+	Initial      json.RawMessage     `json:"initial"`
+	Title        *string             `json:"title"`
+	Actions      []string            `json:"actions"` // labels: respond, dismiss
+	Requires     map[string][]string `json:"requires"`
+	CreatedAt    int64               `json:"createdAt"` // ms
+	Response     *InputResponse      `json:"response"`  // nil while it is open
+}
+
+// InputResponse is how an input ended.
+type InputResponse struct {
+	Type      string          `json:"type"` // value or dismissed
+	CreatedAt int64           `json:"createdAt"`
+	CreatedBy *Actor          `json:"createdBy"`
+	Value     json.RawMessage `json:"value,omitempty"`
+}

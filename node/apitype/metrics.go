@@ -1,0 +1,29 @@
+package apitype
+
+// MetricDefinition says how a metric is drawn.
+type MetricDefinition struct {
+	Group      *string  `json:"group"`
+	GroupUnits *string  `json:"groupUnits"`
+	GroupLower *float64 `json:"groupLower"`
+	GroupUpper *float64 `json:"groupUpper"`
+	Scale      *string  `json:"scale"`
+	Units      *string  `json:"units"`
+	Progress   bool     `json:"progress"`
+	Lower      *float64 `json:"lower"`
+	Upper      *float64 `json:"upper"`
+}
+
+// MetricPoint is a point that an execution recorded. At is its place on the x axis.
+type MetricPoint struct {
+	ExecutionID string  `json:"executionId"`
+	WorkspaceID string  `json:"workspaceId"`
+	Key         string  `json:"key"`
+	Value       float64 `json:"value"`
+	At          float64 `json:"at"` // the place on the x axis: seconds since the start, unless the task says otherwise
+}
+
+// MetricPage is a page of points; Cursor, when set, asks for what comes behind it.
+type MetricPage struct {
+	Metrics []MetricPoint `json:"metrics"`
+	Cursor  *string       `json:"cursor"` // gives what comes behind, as the parameter after; null if there was nothing
+}
