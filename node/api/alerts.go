@@ -2,15 +2,13 @@ package api
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"net/http"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -52,25 +50,23 @@ func (s *Server) shownAddress(a *state.Alert) string {
 // AlertSecret names the address of an alert among the things that are encrypted.
 func AlertSecret(name string) string { return "alert " + name }
 
-var workflowName = form{regexp.MustCompile(`^[^/\s]+/[^/\s]+$`), "a workflow as module/name"}
-
 func (s *Server) createAlert(w http.ResponseWriter, r *http.Request) error {
 	b, err := readBody(w, r)
 	if err != nil {
 		return err
 	}
-	q := &scheduler.PutAlert{RequestID: b.requestID(), Workspace: b.text("workspaceId", plainText, maxName), Name: b.required("name", plainText, maxName),
-		Workflow: b.text("workflow", workflowName, 2*maxName), After: b.millis("after")}
-	if b.into("on", &q.On); !b.has("on") {
-		b.missing("on")
+	q := &scheduler.PutAlert{RequestID: b.RequestID(), Workspace: b.String("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, fields.MaxName),
+		Workflow: b.String("workflow", fields.WorkflowName, 2*fields.MaxName), After: b.Millis("after")}
+	if b.Field("on", &q.On); !b.Has("on") {
+		b.Missing("on")
 	}
-	to := b.required("to", longText, 4<<10)
-	if b.details["to"] == "" {
+	to := b.RequiredString("to", fields.LongText, 4<<10)
+	if !b.Failed("to") {
 		if _, err := notify.Parse(to); err != nil {
-			b.wrong("to", "invalid", err.Error())
+			b.Reject("to", "invalid", err.Error())
 		}
 	}
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	q.To = s.Secrets.Seal(q.Workspace, AlertSecret(q.Name), to)
@@ -107,8 +103,8 @@ func (s *Server) deleteAlert(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.DeleteAlert{Workspace: b.text("workspaceId", plainText, maxName), Name: b.required("name", plainText, maxName)}
-	if err := b.err(); err != nil {
+	q := &scheduler.DeleteAlert{Workspace: b.String("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, fields.MaxName)}
+	if err := b.Err(); err != nil {
 		return err
 	}
 	return s.changeAlert(w, r, q.Workspace, func() error { _, err := s.decideFor(w, r, q); return err })
@@ -123,9 +119,9 @@ func (s *Server) testAlert(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.TestAlert{Workspace: b.text("workspaceId", plainText, maxName), Name: b.required("name", plainText, maxName)}
-	timeout := min(b.millis("timeoutMs"), maxTest)
-	if err := b.err(); err != nil {
+	q := &scheduler.TestAlert{Workspace: b.String("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, fields.MaxName)}
+	timeout := min(b.Millis("timeoutMs"), maxTest)
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if err := s.checkAlertScope(r, q.Workspace); err != nil {
@@ -191,20 +187,4 @@ func (s *Server) checkAlertScope(r *http.Request, workspace string) error {
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
 	return s.checkWorkspace(ctx, r, workspace)
-}
-
-// parseWatch reads what the definition of a workflow says about trouble, nil for nothing.
-func parseWatch(text json.RawMessage) (*state.Watched, error) {
-	if len(text) == 0 || string(text) == "null" {
-		return nil, nil
-	}
-	in, err := parseBody(text)
-	if err != nil {
-		return nil, err
-	}
-	w := &state.Watched{LateAfter: in.millis("lateAfter"), Deadline: in.millis("deadline"), OnFailure: in.text("onFailure", workflowName, 2*maxName)}
-	if err := in.err(); err != nil {
-		return nil, errors.New("its watch: " + asError(err).Message)
-	}
-	return w, nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -133,7 +134,7 @@ func FuzzSubmission(f *testing.F) {
 	f.Add(`{"workspaceId":"W","module":"m","target":"t","arguments":[["json"]],"waitFor":[1],"requires":{"a":[true]}}`)
 	f.Add(`[]`)
 	f.Fuzz(func(t *testing.T, in string) {
-		b, err := parseBody([]byte(in))
+		b, err := fields.Parse([]byte(in))
 		if err != nil {
 			return
 		}

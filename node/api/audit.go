@@ -11,6 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/api/audit"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -117,16 +118,16 @@ func (n *note) refused(code string) {
 
 // about notes a subject.
 func (n *note) about(name, value string) {
-	if n != nil && value != "" && plainText.MatchString(value) {
+	if n != nil && value != "" && fields.PlainText.MatchString(value) {
 		n.About[name] = value
 	}
 }
 
 // read notes what a body says it is about.
-func (n *note) read(b *body) {
+func (n *note) read(b *fields.Object) {
 	for _, name := range subjects {
 		var text string
-		if n != nil && b.has(name) && json.Unmarshal(b.fields[name], &text) == nil {
+		if n != nil && b.Has(name) && json.Unmarshal(b.Raw(name), &text) == nil {
 			n.about(name, text)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -32,12 +33,12 @@ func (s *Server) awaitRuns(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	workspace, timeout := b.required("workspaceId", plainText, maxName), b.millis("timeoutMs")
+	workspace, timeout := b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), b.Millis("timeoutMs")
 	var ids []string
-	if b.into("runIds", &ids); len(ids) == 0 || len(ids) > maxAwaited {
-		b.takes("runIds", fmt.Sprintf("the ids of 1 to %d runs", maxAwaited))
+	if b.Field("runIds", &ids); len(ids) == 0 || len(ids) > maxAwaited {
+		b.Invalid("runIds", fmt.Sprintf("the ids of 1 to %d runs", maxAwaited))
 	}
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	runs := map[string]awaitedRun{}

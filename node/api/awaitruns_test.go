@@ -59,7 +59,7 @@ func TestAwaitRuns(t *testing.T) {
 	}
 	for _, bad := range []any{[]string{}, make([]string, maxAwaited+1), 1} {
 		text, _ := json.Marshal(map[string]any{"workspaceId": w, "runIds": bad})
-		checkRefusal(t, ask(s, "POST", "/api/await_runs", string(text)), 400, "bad_request", fields{"runIds": "invalid"})
+		checkRefusal(t, ask(s, "POST", "/api/await_runs", string(text)), 400, "bad_request", details{"runIds": "invalid"})
 	}
 }
 
@@ -90,7 +90,7 @@ func TestArgumentsFromPython(t *testing.T) {
 	for _, bad := range []string{``, `{}`, `{"data":1,"key":"` + key + `"}`, `{"key":"x"}`, `{"data":1,"references":[{"type":"execution"}]}`,
 		`{"data":1,"references":[{"type":"fragment","blobKey":"../x"}]}`, `{"data":1,"exact":"` + strings.Repeat("x", 5000) + `"}`} {
 		text, _ := json.Marshal(body("{\"data\":1}", bad))
-		checkRefusal(t, ask(s, "POST", "/api/submit_workflow", string(text)), 400, "bad_request", fields{"arguments.1": "invalid"})
+		checkRefusal(t, ask(s, "POST", "/api/submit_workflow", string(text)), 400, "bad_request", details{"arguments.1": "invalid"})
 	}
 	text, _ := json.Marshal(body(`{"data":1}`, `{"data":1,"references":[`+missing+`]}`))
 	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", string(text)), 404, "not_found", nil)

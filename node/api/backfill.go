@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -19,9 +20,9 @@ type eachBody struct {
 }
 
 // bindEach reads the values of a backfill, and checks that the workflow takes each of them. The first one stays among the arguments.
-func (s *Server) bindEach(ctx context.Context, b *body, q *scheduler.PutSchedule, sub *submission) error {
+func (s *Server) bindEach(ctx context.Context, b *fields.Object, q *scheduler.PutSchedule, sub *submission) error {
 	var in eachBody
-	if b.into("each", &in); len(b.details) > 0 || len(in.Values) == 0 || len(in.Values) > scheduler.MaxEach {
+	if b.Field("each", &in); b.Err() != nil || len(in.Values) == 0 || len(in.Values) > scheduler.MaxEach {
 		return invalid("each", "invalid", "each has an argument, 1 to 1000 values, and atMost")
 	}
 	reading, err := s.State.Read(ctx, false)

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
@@ -13,7 +14,7 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
 	if q.Without != "" && blob.CheckKey(q.Without) != nil {
 		return invalid("without", "invalid", "parameter without is the key of a blob")
 	}
-	if (q.Base == "") != (q.Without == "") || len(q.Base) > maxName || len(q.BaseName) > maxName {
+	if (q.Base == "") != (q.Without == "") || len(q.Base) > fields.MaxName || len(q.BaseName) > fields.MaxName {
 		return invalid("base", "invalid", "parameters base and without come together: the id of a backup, and what it has")
 	}
 	begun := &begunWriter{ResponseWriter: w, control: http.NewResponseController(w)}

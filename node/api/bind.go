@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/value/schema"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -68,7 +69,7 @@ func bindArguments(target string, parameters []apitype.Parameter, given []argume
 		i, ok := places[name]
 		switch {
 		case !ok:
-			return nil, refuse("namedArguments."+name, "unknown", fmt.Sprintf("%s has no parameter %s", target, quoted(name)))
+			return nil, refuse("namedArguments."+name, "unknown", fmt.Sprintf("%s has no parameter %s", target, fields.Quote(name)))
 		case i < len(given):
 			return nil, refuse("namedArguments."+name, "twice", fmt.Sprintf("the argument %s of %s was given twice, by position and by name", name, target))
 		}

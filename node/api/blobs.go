@@ -103,14 +103,14 @@ func (s *Server) holdBlobs(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	var keys []string
-	b.into("keys", &keys)
+	b.Field("keys", &keys)
 	switch {
-	case !b.has("keys"):
-		b.missing("keys")
+	case !b.Has("keys"):
+		b.Missing("keys")
 	case len(keys) > maxHold:
-		b.takes("keys", fmt.Sprintf("at most %d keys", maxHold))
+		b.Invalid("keys", fmt.Sprintf("at most %d keys", maxHold))
 	}
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if err := s.Blobs.Hold(r.Context(), keys); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/holidays"
 )
@@ -69,23 +70,23 @@ func (s *Server) setCalendar(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.SetCalendar{RequestID: b.requestID(), Name: b.required("name", plainText, maxName)}
+	q := &scheduler.SetCalendar{RequestID: b.RequestID(), Name: b.RequiredString("name", fields.PlainText, fields.MaxName)}
 	var weekend []string
 	var days []apitype.CalendarDay
 	var file *apitype.CalendarImport
-	b.into("country", &q.Country)
-	b.into("weekend", &weekend)
-	b.into("forget", &q.Forget)
-	b.into("days", &days)
-	b.into("import", &file)
+	b.Field("country", &q.Country)
+	b.Field("weekend", &weekend)
+	b.Field("forget", &q.Forget)
+	b.Field("days", &days)
+	b.Field("import", &file)
 	for _, name := range weekend {
 		day := slices.IndexFunc(weekdays, func(short string) bool { return strings.HasPrefix(strings.ToLower(name), short) })
 		if day < 0 {
-			b.takes("weekend", "days of the week, from mon to sun")
+			b.Invalid("weekend", "days of the week, from mon to sun")
 		}
 		q.Weekend = append(q.Weekend, day)
 	}
-	q.NoWeekend, q.Days = b.has("weekend") && len(weekend) == 0, calendarDays(days)
+	q.NoWeekend, q.Days = b.Has("weekend") && len(weekend) == 0, calendarDays(days)
 	if file != nil {
 		q.Import = &state.CalendarImport{File: file.File, Days: calendarDays(file.Days), Until: file.Until}
 	}
@@ -104,12 +105,12 @@ func (s *Server) deleteCalendar(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.DeleteCalendar{RequestID: b.requestID(), Name: b.required("name", plainText, maxName)}
+	q := &scheduler.DeleteCalendar{RequestID: b.RequestID(), Name: b.RequiredString("name", fields.PlainText, fields.MaxName)}
 	return s.changeCalendar(w, r, b, q, &q.RequestID)
 }
 
-func (s *Server) changeCalendar(w http.ResponseWriter, r *http.Request, b *body, q scheduler.Request, id *string) error {
-	if err := b.err(); err != nil {
+func (s *Server) changeCalendar(w http.ResponseWriter, r *http.Request, b *fields.Object, q scheduler.Request, id *string) error {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if _, err := s.decideOnce(w, r, q, id); err != nil {

@@ -22,7 +22,7 @@ func TestRequestsWhileLogTimeIsFarAhead(t *testing.T) {
 		t.Errorf("%d %s", r.Code, r.Body)
 	}
 	old := ask(s, "POST", "/api/submit_workflow", submit(`,"requestId":"01ARZ3NDEKTSV4RRFFQ69G5FAV"`))
-	checkRefusal(t, old, 409, "expired", fields{"logTime": strconv.FormatInt(ahead, 10)})
+	checkRefusal(t, old, 409, "expired", details{"logTime": strconv.FormatInt(ahead, 10)})
 	runs := 0
 	for range m.store.View().RunsByWorkspace(w, 0, "") {
 		runs++

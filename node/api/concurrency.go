@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -120,16 +121,16 @@ func (s *Server) changeLimit(w http.ResponseWriter, r *http.Request, clearing bo
 	if err != nil {
 		return err
 	}
-	q := &scheduler.SetLimit{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Name: b.required("name", plainText, maxName),
+	q := &scheduler.SetLimit{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, fields.MaxName),
 		Clear: clearing, By: PrincipalOf(r.Context()).Label()}
 	var rate string
-	b.into("limit", &q.Most)
-	b.into("rate", &rate)
-	if b.err() == nil {
-		if !clearing && b.has("limit") == b.has("rate") {
+	b.Field("limit", &q.Most)
+	b.Field("rate", &rate)
+	if b.Err() == nil {
+		if !clearing && b.Has("limit") == b.Has("rate") {
 			return invalid("limit", "invalid", "give either a limit or a rate")
 		}
-		if b.has("rate") {
+		if b.Has("rate") {
 			if q.Rate, err = scheduler.ParseRate(rate); err != nil {
 				return err
 			}

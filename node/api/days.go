@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
@@ -40,7 +41,7 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) error {
 	}
 	zone, err := timezones.Load(cmp.Or(r.URL.Query().Get("timezone"), "UTC"))
 	if err != nil || zone == time.Local {
-		return invalid("timezone", "invalid", quoted(r.URL.Query().Get("timezone"))+" is no time zone: give a name such as Europe/Berlin")
+		return invalid("timezone", "invalid", fields.Quote(r.URL.Query().Get("timezone"))+" is no time zone: give a name such as Europe/Berlin")
 	}
 	reading, err := s.readWorkspace(w, r, filter.workspace)
 	if err != nil {

@@ -5,12 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -46,7 +46,7 @@ func (s *Server) deployments(w http.ResponseWriter, r *http.Request) error {
 
 func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, hosts []apitype.DeploymentHost) apitype.Deployment {
 	now := d.Current()
-	doc := apitype.Deployment{Version: now.Number, Modules: orEmpty(d.Serves), TakenOver: len(d.Serves) < len(now.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
+	doc := apitype.Deployment{Version: now.Number, Modules: apitype.OrEmpty(d.Serves), TakenOver: len(d.Serves) < len(now.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
 	for _, version := range slices.Backward(d.Versions) {
 		entry := apitype.DeploymentVersion{Version: version.Number, Bundle: version.BlobKey, Size: version.Size, Modules: version.Modules,
 			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: apitype.OrNil(version.By), Executions: uses[version.Code], Repair: version.Repair}
@@ -62,7 +62,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, h
 	if len(d.Serves) == 0 { // others have taken its modules over, and new runs need no node to have it
 		return doc
 	}
-	doc.Unmet = orEmpty(scheduler.Unmet(v, d.Workspace, now.Code))
+	doc.Unmet = apitype.OrEmpty(scheduler.Unmet(v, d.Workspace, now.Code))
 	for _, host := range hosts {
 		doc.Nodes[host.Name] = cmp.Or(host.Trouble, "it is importing the modules")
 		for s := range v.SessionsByNode(host.ID) {
@@ -74,33 +74,30 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, h
 	return doc
 }
 
-// deploymentName is that of a deployment in a request.
-var deploymentName = form{regexp.MustCompile(`^[A-Za-z0-9._-]+$`), "a name of letters, digits, dots, _ and -"}
-
 func (s *Server) deploy(w http.ResponseWriter, r *http.Request) error {
 	b, err := readBody(w, r)
 	if err != nil {
 		return err
 	}
-	q := &scheduler.Deploy{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Name: b.required("name", deploymentName, maxName),
-		BlobKey: b.required("bundle", plainText, maxName), By: PrincipalOf(r.Context()).Label()}
-	b.into("expects", &q.Expects)
-	b.into("replace", &q.Replace)
-	b.into("script", &q.Script)
-	b.into("repair", &q.Repair)
-	if b.into("modules", &q.Imports); len(q.Imports) == 0 {
-		b.missing("modules")
+	q := &scheduler.Deploy{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.DeploymentName, fields.MaxName),
+		BlobKey: b.RequiredString("bundle", fields.PlainText, fields.MaxName), By: PrincipalOf(r.Context()).Label()}
+	b.Field("expects", &q.Expects)
+	b.Field("replace", &q.Replace)
+	b.Field("script", &q.Script)
+	b.Field("repair", &q.Repair)
+	if b.Field("modules", &q.Imports); len(q.Imports) == 0 {
+		b.Missing("modules")
 	}
 	for _, m := range q.Imports {
-		if len(m) > maxName || !moduleName.MatchString(m) {
-			b.takes("modules", "names of modules, as in import statements")
+		if len(m) > fields.MaxName || !fields.ModuleName.MatchString(m) {
+			b.Invalid("modules", "names of modules, as in import statements")
 		}
 	}
-	if b.has("environment") {
-		q.Environment = b.fields["environment"]
+	if b.Has("environment") {
+		q.Environment = b.Raw("environment")
 	}
 	if q.BlobKey != "" && blob.CheckKey(q.BlobKey) != nil {
-		b.takes("bundle", "the key of a blob: the SHA-256 of its content, 64 digits in hex")
+		b.Invalid("bundle", "the key of a blob: the SHA-256 of its content, 64 digits in hex")
 	}
 	return s.introduce(w, r, b, q)
 }
@@ -110,11 +107,11 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.Deploy{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Name: b.required("name", deploymentName, maxName),
+	q := &scheduler.Deploy{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.DeploymentName, fields.MaxName),
 		By: PrincipalOf(r.Context()).Label()}
-	b.into("expects", &q.Expects)
-	b.into("version", &q.From)
-	if err := b.err(); err != nil {
+	b.Field("expects", &q.Expects)
+	b.Field("version", &q.From)
+	if err := b.Err(); err != nil {
 		return err
 	}
 	reading, err := s.readWorkspace(w, r, q.Workspace)
@@ -146,7 +143,7 @@ func (s *Server) removeDeployment(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return err
 	}
-	q := &scheduler.RemoveDeployment{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Name: b.required("name", deploymentName, maxName)}
+	q := &scheduler.RemoveDeployment{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.DeploymentName, fields.MaxName)}
 	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
 }
 
@@ -162,10 +159,10 @@ func before(d *state.Deployment, number int) *state.DeployedVersion {
 }
 
 // introduce has this node import the code of a version. If it can, the version becomes the current one.
-func (s *Server) introduce(w http.ResponseWriter, r *http.Request, b *body, q *scheduler.Deploy) error {
-	b.into("confirmRenames", &q.ConfirmRenames)
-	b.into("carryOver", &q.CarryOver)
-	if err := b.err(); err != nil {
+func (s *Server) introduce(w http.ResponseWriter, r *http.Request, b *fields.Object, q *scheduler.Deploy) error {
+	b.Field("confirmRenames", &q.ConfirmRenames)
+	b.Field("carryOver", &q.CarryOver)
+	if err := b.Err(); err != nil {
 		return err
 	}
 	reading, err := s.readWorkspace(w, r, q.Workspace)

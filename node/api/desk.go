@@ -12,6 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -35,7 +36,7 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) error {
 		for row := range v.Workflows(in.ID) {
 			if f, ok := sees.offers(v, in.ID, row.Module, row.Name); ok {
 				doc.Workflows = append(doc.Workflows, apitype.DeskWorkflow{WorkspaceID: in.ID, Workspace: in.Name, Module: row.Module, Target: row.Name,
-					Help: f.Instruction, Parameters: orEmpty(f.Parameters)})
+					Help: f.Instruction, Parameters: apitype.OrEmpty(f.Parameters)})
 			}
 		}
 	}
@@ -81,15 +82,15 @@ func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.StartAtDesk{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName),
-		Module: b.required("module", moduleName, maxName), Target: b.required("target", targetName, maxName)}
+	q := &scheduler.StartAtDesk{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName),
+		Module: b.RequiredString("module", fields.ModuleName, fields.MaxName), Target: b.RequiredString("target", fields.TargetName, fields.MaxName)}
 	var values map[string]json.RawMessage
-	b.into("values", &values)
+	b.Field("values", &values)
 	named := map[string]argument{}
 	for name, text := range values {
 		named[name] = parseArgument(b, "values."+name, []string{"json", string(text)})
 	}
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	f, err := s.offered(r, q)
@@ -161,8 +162,8 @@ func (s *Server) stopAtDesk(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.StopAtDesk{Run: b.required("runId", plainText, maxName)}
-	if err := b.err(); err != nil {
+	q := &scheduler.StopAtDesk{Run: b.RequiredString("runId", fields.PlainText, fields.MaxName)}
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if _, _, err := s.ownRun(w, r, q.Run); err != nil {
@@ -181,16 +182,16 @@ func (s *Server) wishMail(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.WishMail{Run: b.required("runId", plainText, maxName)}
-	to, unread := mail.ParseAddress(b.required("to", plainText, maxName))
-	if unread != nil && b.details["to"] == "" {
-		b.wrong("to", "invalid", "this is no mail address: write it like ann@example.com")
+	q := &scheduler.WishMail{Run: b.RequiredString("runId", fields.PlainText, fields.MaxName)}
+	to, unread := mail.ParseAddress(b.RequiredString("to", fields.PlainText, fields.MaxName))
+	if unread != nil && !b.Failed("to") {
+		b.Reject("to", "invalid", "this is no mail address: write it like ann@example.com")
 	}
 	at := "/"
-	if b.into("at", &at); len(at) > 200 || !pagePath.MatchString(at) {
-		b.takes("at", "the path of the page, such as /flows/")
+	if b.Field("at", &at); len(at) > 200 || !pagePath.MatchString(at) {
+		b.Invalid("at", "the path of the page, such as /flows/")
 	}
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	v, row, err := s.ownRun(w, r, q.Run)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -198,7 +199,7 @@ func TestOnlyWarningsForTheSenderAreShownAtTheDesk(t *testing.T) {
 
 func TestRefusalsQuoteLettersOfAnyScript(t *testing.T) {
 	t.Parallel()
-	if got := quoted("\u202e\n" + strings.Repeat("請", 120)); got != `"\u202e\n`+strings.Repeat("請", 32)+`..."` {
+	if got := fields.Quote("\u202e\n" + strings.Repeat("請", 120)); got != `"\u202e\n`+strings.Repeat("請", 32)+`..."` {
 		t.Error(got)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -27,8 +28,8 @@ func (s *Server) openLink(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	token, _, _ := strings.Cut(b.required("token", plainText, 200), visitorMark)
-	if err := b.err(); err != nil {
+	token, _, _ := strings.Cut(b.RequiredString("token", fields.PlainText, 200), visitorMark)
+	if err := b.Err(); err != nil {
 		return err
 	}
 	visitor := token + visitorMark + rand.Text()

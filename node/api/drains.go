@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -15,9 +16,9 @@ func (s *Server) drainNode(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	request := &scheduler.DrainNode{Node: b.required("node", plainText, maxName)}
-	b.into("back", &request.Back)
-	if err := b.err(); err != nil {
+	request := &scheduler.DrainNode{Node: b.RequiredString("node", fields.PlainText, fields.MaxName)}
+	b.Field("back", &request.Back)
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if _, err := s.decideFor(w, r, request); err != nil {

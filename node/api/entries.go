@@ -11,6 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -159,11 +160,11 @@ func notKept(err error) error {
 }
 
 // checkEntries refuses entries of what is no execution of a run of the caller's project, and fills in what was left out.
-func (s *Server) checkEntries(r *http.Request, b *body, field string, entries []journal.Entry) error {
+func (s *Server) checkEntries(r *http.Request, b *fields.Object, field string, entries []journal.Entry) error {
 	runs := map[string]bool{} // that were looked at
 	for i, e := range entries {
 		if id, ok := state.ParseExecutionID(e.ExecutionID); !ok || id.Run != e.RunID {
-			b.takes(fmt.Sprintf("%s.%d.executionId", field, i), "the id of an execution of the run, as RUN:STEP:ATTEMPT")
+			b.Invalid(fmt.Sprintf("%s.%d.executionId", field, i), "the id of an execution of the run, as RUN:STEP:ATTEMPT")
 			break
 		}
 		if e.Origin == "" {
@@ -174,7 +175,7 @@ func (s *Server) checkEntries(r *http.Request, b *body, field string, entries []
 		}
 		if len(e.Origin) > maxOrigin {
 			name := fmt.Sprintf("%s.%d.origin", field, i)
-			b.wrong(name, "too_long", fmt.Sprintf("%s is longer than %d bytes", name, maxOrigin))
+			b.Reject(name, "too_long", fmt.Sprintf("%s is longer than %d bytes", name, maxOrigin))
 			break
 		}
 		if runs[e.RunID] {
@@ -187,7 +188,7 @@ func (s *Server) checkEntries(r *http.Request, b *body, field string, entries []
 			return notFound("run", e.RunID)
 		}
 	}
-	return b.err()
+	return b.Err()
 }
 
 // visible are the workspaces of which entries may be shown, among those that are asked for; none stands for all. Steps of a run may have

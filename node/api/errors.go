@@ -10,6 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -75,7 +76,7 @@ func upgradeNeeded(node string, cause *compat.Error) *apitype.Error {
 }
 
 func notFound(what, id string) *apitype.Error {
-	return &apitype.Error{Code: scheduler.CodeNotFound, Message: what + " " + quoted(id) + " does not exist"}
+	return &apitype.Error{Code: scheduler.CodeNotFound, Message: what + " " + fields.Quote(id) + " does not exist"}
 }
 
 // invalid refuses a field of a request.

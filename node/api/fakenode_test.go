@@ -17,6 +17,7 @@ import (
 	"github.com/coder/websocket"
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/secret/vault"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
@@ -167,7 +168,7 @@ func (m *memory) register(workspace, module string, flows map[string]apitype.Def
 	m.t.Helper()
 	manifest := scheduler.ModuleManifest{Module: module}
 	for name, f := range flows {
-		w, err := Registration(name, f)
+		w, err := definition.Registration(name, f)
 		if err != nil {
 			m.t.Fatal(err)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -31,7 +32,7 @@ func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if name == "" || name == "." || name == ".." || len(name) > maxFileName || !utf8.ValidString(name) || strings.Contains(name, "/") || strings.ContainsFunc(name, unicode.IsControl) {
-		return invalid("name", "invalid", fmt.Sprintf("the name of a file has 1 to %d bytes, and no slash or control character: rename %s", maxFileName, quoted(name)))
+		return invalid("name", "invalid", fmt.Sprintf("the name of a file has 1 to %d bytes, and no slash or control character: rename %s", maxFileName, fields.Quote(name)))
 	}
 	if r.ContentLength > maxBlob {
 		return &apitype.Error{Code: scheduler.CodeTooLarge, Message: fmt.Sprintf("%s is larger than %d GiB, which is the most that a file may have", name, maxBlob>>30)}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -81,33 +82,33 @@ func (s *Server) setHistory(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	var workspace, workflow string
-	if b.has("workspaceId") {
-		workspace = b.required("workspaceId", plainText, maxName)
+	if b.Has("workspaceId") {
+		workspace = b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
 	}
-	if b.has("workflow") {
-		if workflow = b.required("workflow", plainText, 2*maxName); workspace == "" {
-			b.missing("workspaceId")
+	if b.Has("workflow") {
+		if workflow = b.RequiredString("workflow", fields.PlainText, 2*fields.MaxName); workspace == "" {
+			b.Missing("workspaceId")
 		}
 	}
 	var puts []*scheduler.PutSetting
 	for _, f := range historyFields {
-		if !b.has(f.field) {
+		if !b.Has(f.field) {
 			continue
 		}
 		put := &scheduler.PutSetting{Name: f.setting}
-		b.into(f.field, &put.Value)
+		b.Field(f.field, &put.Value)
 		switch {
 		case f.setting == state.SettingKeepBytes && workflow != "":
-			b.wrong(f.field, "not_scoped", f.field+" holds for a whole workspace, not for one workflow")
+			b.Reject(f.field, "not_scoped", f.field+" holds for a whole workspace, not for one workflow")
 		case f.setting != state.SettingArchiveAfter && workspace != "":
 			put.Name = state.Scoped(f.setting, workspace, workflow)
 		}
 		puts = append(puts, put)
 	}
 	if len(puts) == 0 {
-		b.wrong("archiveAfterMs", "required", "nothing to change: give archiveAfterMs, keepMs, keepRuns or keepBytes")
+		b.Reject("archiveAfterMs", "required", "nothing to change: give archiveAfterMs, keepMs, keepRuns or keepBytes")
 	}
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if workspace != "" {

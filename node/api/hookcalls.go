@@ -15,6 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/webhook"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/value/render"
 	"github.com/coflux-mesh/coflux/node/value/schema"
@@ -238,19 +239,19 @@ func namedArguments(t state.WebhookTerms, parameters map[string]apitype.Paramete
 	if err != nil {
 		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error()}
 	}
-	var fields map[string]json.RawMessage
+	var values map[string]json.RawMessage
 	switch {
 	case body.JSON == nil:
 	case t.Body != "":
-		fields, body.Form = map[string]json.RawMessage{t.Body: body.JSON}, nil
-	case json.Unmarshal(body.JSON, &fields) != nil:
+		values, body.Form = map[string]json.RawMessage{t.Body: body.JSON}, nil
+	case json.Unmarshal(body.JSON, &values) != nil:
 		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body is neither a JSON object nor a form, so it names no arguments",
 			Hint: "with 'coflux webhooks update --body PARAMETER', one parameter gets the whole body"}
 	}
 	named := map[string]argument{}
-	for name, text := range fields {
+	for name, text := range values {
 		if _, taken := t.Headers[name]; taken {
-			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body has a field " + quoted(name) + ", but that argument comes from a header"}
+			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body has a field " + fields.Quote(name) + ", but that argument comes from a header"}
 		}
 		if body.Form != nil {
 			named[name], err = formArgument(parameters[name], body.Form[name])

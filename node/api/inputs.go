@@ -12,6 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/value/schema"
@@ -82,7 +83,7 @@ func newInputsDoc(v *state.View, workspace string, limit int) (doc map[string]ap
 		case len(doc) == limit:
 			left++
 		default:
-			doc[in.ID().String()] = apitype.InputSummary{RunID: in.Run, CreatedAt: in.CreatedAt, Title: apitype.OrNil(in.Title), Requires: tags(in.Requires)}
+			doc[in.ID().String()] = apitype.InputSummary{RunID: in.Run, CreatedAt: in.CreatedAt, Title: apitype.OrNil(in.Title), Requires: apitype.Tags(in.Requires)}
 		}
 	}
 	return doc, left
@@ -99,8 +100,8 @@ func (s *Server) getInput(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	id := b.required("inputId", plainText, maxName)
-	if err := b.err(); err != nil {
+	id := b.RequiredString("inputId", fields.PlainText, fields.MaxName)
+	if err := b.Err(); err != nil {
 		return err
 	}
 	return s.showInput(w, r, id, false)
@@ -161,7 +162,7 @@ func (s *Server) plainValue(ctx context.Context, v *state.Value) (json.RawMessag
 
 func newInputDoc(v *state.View, in *state.Input) *inputDoc {
 	doc := &inputDoc{Key: apitype.OrNil(in.Key), Template: in.Template, Placeholders: map[string]*valueDoc{}, Schema: apitype.OrNil(in.Schema),
-		Title: apitype.OrNil(in.Title), Actions: in.Actions, Requires: tags(in.Requires), CreatedAt: in.CreatedAt}
+		Title: apitype.OrNil(in.Title), Actions: in.Actions, Requires: apitype.Tags(in.Requires), CreatedAt: in.CreatedAt}
 	if len(in.Initial) > 0 {
 		doc.Initial = rawJSON(in.Initial)
 	}
@@ -268,8 +269,8 @@ func (s *Server) respondInput(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.RespondInput{Input: b.required("inputId", plainText, maxName), RequestID: b.requestID()}
-	if err := b.err(); err != nil {
+	q := &scheduler.RespondInput{Input: b.RequiredString("inputId", fields.PlainText, fields.MaxName), RequestID: b.RequestID()}
+	if err := b.Err(); err != nil {
 		return err
 	}
 	in, err := s.findInput(r, q.Input)
@@ -277,7 +278,7 @@ func (s *Server) respondInput(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if in.Response == nil { // otherwise there is nothing to be checked: it is refused, or a repeat
-		text := b.fields["value"]
+		text := b.Raw("value")
 		if text == nil {
 			text = json.RawMessage("null")
 		}
@@ -321,8 +322,8 @@ func (s *Server) dismissInput(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.DismissInput{Input: b.required("inputId", plainText, maxName), RequestID: b.requestID()}
-	if err := b.err(); err != nil {
+	q := &scheduler.DismissInput{Input: b.RequiredString("inputId", fields.PlainText, fields.MaxName), RequestID: b.RequestID()}
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if _, err := s.findInput(r, q.Input); err != nil {

@@ -118,7 +118,7 @@ func TestAnswering(t *testing.T) {
 		}
 	}
 	for _, path := range []string{"get_input", "respond_input", "dismiss_input"} {
-		checkRefusal(t, ask(s, "POST", "/api/"+path, `{}`), 400, "bad_request", fields{"inputId": "required"})
+		checkRefusal(t, ask(s, "POST", "/api/"+path, `{}`), 400, "bad_request", details{"inputId": "required"})
 		checkRefusal(t, ask(s, "POST", "/api/"+path, body("i1", ""), "X-Project", "other"), 404, "not_found", nil)
 	}
 	checkRefusal(t, ask(s, "GET", "/topics/inputs/"+url.PathEscape(run+"/i99"), ""), 404, "not_found", nil)

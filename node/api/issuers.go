@@ -11,6 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/openid"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -24,7 +25,7 @@ func (s *Server) vouched(r *http.Request, text string) (by scheduler.Principal, 
 		return by, err
 	}
 	if issuer == nil {
-		return by, unvouched(fmt.Sprintf("this mesh does not accept tokens of the issuer %s", quoted(url)), "log in with another one, or have an administrator add the issuer: coflux issuers add")
+		return by, unvouched(fmt.Sprintf("this mesh does not accept tokens of the issuer %s", fields.Quote(url)), "log in with another one, or have an administrator add the issuer: coflux issuers add")
 	}
 	claims, err := s.claims(ctx, issuer, text)
 	if err != nil {
@@ -43,7 +44,7 @@ func (s *Server) vouched(r *http.Request, text string) (by scheduler.Principal, 
 		if host == "" {
 			hint += "; {host} in an audience stands only for names that the node has, and --allow-host gives it another one"
 		}
-		return by, unvouched(fmt.Sprintf("the token is meant for %s, and not for this mesh", quoted(strings.Join(meant, ", "))), hint)
+		return by, unvouched(fmt.Sprintf("the token is meant for %s, and not for this mesh", fields.Quote(strings.Join(meant, ", "))), hint)
 	}
 	return recognise(issuer, claims)
 }
@@ -108,7 +109,7 @@ func (s *Server) claims(ctx context.Context, i *state.Issuer, text string) (clai
 		}
 	}
 	if err != nil {
-		return nil, unvouched("the token of the issuer "+quoted(i.URL)+" cannot be used: "+err.Error(), "get a new one")
+		return nil, unvouched("the token of the issuer "+fields.Quote(i.URL)+" cannot be used: "+err.Error(), "get a new one")
 	}
 	if !i.Fixed && s.providers.Due(i.URL) {
 		s.aside(func(ctx context.Context) {
@@ -150,12 +151,12 @@ func (s *Server) aside(do func(context.Context)) {
 // recognise gives the principal of a token that was checked.
 func recognise(i *state.Issuer, claims openid.Claims) (scheduler.Principal, error) {
 	user := claims.Text("sub")
-	if !plainText.MatchString(user) {
+	if !fields.PlainText.MatchString(user) {
 		return scheduler.Principal{}, unvouched("the token does not say whose it is: its claim sub is missing or unusable", "the issuer has to set it")
 	}
 	name := claims.Text("email")
-	if !plainText.MatchString(name) || len(name) > maxName {
-		name = user[:min(len(user), maxName)]
+	if !fields.PlainText.MatchString(name) || len(name) > fields.MaxName {
+		name = user[:min(len(user), fields.MaxName)]
 	}
 	by, err := scheduler.Recognise(i, user, strings.ToValidUTF8(name, ""), claims.Texts)
 	by.Until = claims.Expires().UnixMilli()
@@ -188,11 +189,11 @@ func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request) error {
 	}
 	var secret string
 	var grants []apitype.Grant
-	q := &scheduler.AddIssuer{URL: b.required("url", plainText, 200), ClientID: b.text("clientId", plainText, 200)}
-	b.into("clientSecret", &secret)
-	b.into("audiences", &q.Audiences)
-	if b.into("grants", &grants); !b.has("grants") {
-		b.missing("grants")
+	q := &scheduler.AddIssuer{URL: b.RequiredString("url", fields.PlainText, 200), ClientID: b.String("clientId", fields.PlainText, 200)}
+	b.Field("clientSecret", &secret)
+	b.Field("audiences", &q.Audiences)
+	if b.Field("grants", &grants); !b.Has("grants") {
+		b.Missing("grants")
 	}
 	for _, g := range grants {
 		if len(g.Workspaces) == 0 {
@@ -200,7 +201,7 @@ func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request) error {
 		}
 		q.Grants = append(q.Grants, state.Grant(g))
 	}
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if q.Project, err = s.namedProject(r); err != nil {
@@ -209,8 +210,8 @@ func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request) error {
 	if err := openid.CheckURL(q.URL); err != nil {
 		return invalid("url", "invalid", err.Error())
 	}
-	if q.Fixed = b.has("keys"); q.Fixed {
-		q.Keys, err = openid.ParseKeys(b.fields["keys"])
+	if q.Fixed = b.Has("keys"); q.Fixed {
+		q.Keys, err = openid.ParseKeys(b.Raw("keys"))
 	} else {
 		q.Keys, err = s.providers.Keys(r.Context(), q.URL)
 	}
@@ -237,8 +238,8 @@ func (s *Server) removeIssuer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.RemoveIssuer{URL: b.required("url", plainText, 200)}
-	if err := b.err(); err != nil {
+	q := &scheduler.RemoveIssuer{URL: b.RequiredString("url", fields.PlainText, 200)}
+	if err := b.Err(); err != nil {
 		return err
 	}
 	reading, err := s.read(w, r)

@@ -23,12 +23,12 @@ func (s *Server) createJoinToken(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	uses, seconds := JoinUses, int64(JoinFor/time.Second)
-	b.into("uses", &uses)
-	b.into("ttl", &seconds)
+	b.Field("uses", &uses)
+	b.Field("ttl", &seconds)
 	if seconds < 1 || seconds > 1<<32 {
-		b.takes("ttl", "1 to 4294967296 seconds")
+		b.Invalid("ttl", "1 to 4294967296 seconds")
 	}
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	token, doc := trust.NewToken(trust.JoinPrefix, s.Meshes()[0]), s.Nodes.List(r.Context())

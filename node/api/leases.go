@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -14,8 +15,8 @@ func (s *Server) loseNode(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	node := b.required("node", plainText, maxName)
-	if err := b.err(); err != nil {
+	node := b.RequiredString("node", fields.PlainText, fields.MaxName)
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if _, err := s.decideFor(w, r, &scheduler.LoseNode{Node: node}); err != nil {
@@ -31,8 +32,8 @@ func (s *Server) setLease(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	lease := cmp.Or(b.millis("lease"), scheduler.LongLease)
-	if err := b.err(); err != nil {
+	lease := cmp.Or(b.Millis("lease"), scheduler.LongLease)
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if _, err := s.decideFor(w, r, &scheduler.PutSetting{Name: state.SettingLease, Value: lease}); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -46,8 +47,8 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	token := b.required("token", plainText, 200)
-	if err := b.err(); err != nil {
+	token := b.RequiredString("token", fields.PlainText, 200)
+	if err := b.Err(); err != nil {
 		return err
 	}
 	asked := r.Clone(r.Context())

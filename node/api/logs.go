@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
@@ -87,12 +88,12 @@ func (s *Server) postLogs(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	var entries []journal.Entry
-	if !b.has("messages") {
-		b.missing("messages")
+	if !b.Has("messages") {
+		b.Missing("messages")
 	}
-	b.into("messages", &entries)
+	b.Field("messages", &entries)
 	var batch string
-	b.into("batch", &batch)
+	b.Field("batch", &batch)
 	if err := s.checkEntries(r, b, "messages", entries); err != nil {
 		return err
 	}
@@ -109,7 +110,7 @@ func logQuery(r *http.Request) (q journal.Query, err error) {
 	if q.RunID == "" {
 		return q, &apitype.Error{Code: apitype.CodeRunRequired, Message: "the query does not say of which run", Hint: "give the run's id with ?run="}
 	}
-	if !plainText.MatchString(q.RunID) {
+	if !fields.PlainText.MatchString(q.RunID) {
 		return q, notFound("run", q.RunID)
 	}
 	q.Workspaces = listOf(values.Get("workspaces"))

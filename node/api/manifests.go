@@ -64,27 +64,11 @@ func newWorkflowDoc(v *state.View, workspace, module, target string, archived []
 	}
 	var f apitype.Definition
 	if row := v.Workflow(workspace, module, target); row != nil && json.Unmarshal(row.Definition, &f) == nil {
-		doc.Parameters, doc.Instruction = orEmpty(f.Parameters), f.Instruction
+		doc.Parameters, doc.Instruction = apitype.OrEmpty(f.Parameters), f.Instruction
 		doc.Configuration = &apitype.Configuration{
-			WaitFor: orEmpty(f.WaitFor), Cache: f.Cache, Defer: f.Defer, Delay: f.Delay, Retries: f.Retries,
-			Recurrent: f.Recurrent, Timeout: f.Timeout, Requires: tags(f.Requires), Memo: f.Memo, Durable: f.Durable, Lease: f.Lease, Priority: f.Priority, Limits: f.Limits,
+			WaitFor: apitype.OrEmpty(f.WaitFor), Cache: f.Cache, Defer: f.Defer, Delay: f.Delay, Retries: f.Retries,
+			Recurrent: f.Recurrent, Timeout: f.Timeout, Requires: apitype.Tags(f.Requires), Memo: f.Memo, Durable: f.Durable, Lease: f.Lease, Priority: f.Priority, Limits: f.Limits,
 		}
-	}
-	return doc
-}
-
-func orEmpty[T any](list []T) []T {
-	if list == nil {
-		return []T{}
-	}
-	return list
-}
-
-// tags are shown as an object whose values are lists.
-func tags(t map[string][]string) map[string][]string {
-	doc := map[string][]string{}
-	for name, values := range t {
-		doc[name] = orEmpty(values)
 	}
 	return doc
 }

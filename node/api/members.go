@@ -10,6 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -26,13 +27,13 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	word, destroyed := b.required("node", plainText, 200), false
-	b.into("destroyed", &destroyed)
-	action := b.text("action", plainText, 10)
+	word, destroyed := b.RequiredString("node", fields.PlainText, 200), false
+	b.Field("destroyed", &destroyed)
+	action := b.String("action", fields.PlainText, 10)
 	if action != "" && action != removalLook && action != removalCancel {
-		b.takes("action", removalLook+" or "+removalCancel)
+		b.Invalid("action", removalLook+" or "+removalCancel)
 	}
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
@@ -76,7 +77,7 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request) error {
 // mayRemove refuses a removal that could never end, and a statement that is wrong.
 func mayRemove(v *state.View, m *state.Member, aliveButDestroyed bool) error {
 	if aliveButDestroyed {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "node " + quoted(m.Name) + " answers, so it is not destroyed",
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "node " + fields.Quote(m.Name) + " answers, so it is not destroyed",
 			Hint: "remove it without that statement: what only it has is copied first"}
 	}
 	for other := range v.Members() {
@@ -109,15 +110,15 @@ func findMember(v *state.View, word string) (*state.Member, error) {
 	slices.SortFunc(before, func(a, b *state.Member) int { return int(b.LeavingAt - a.LeavingAt) })
 	switch {
 	case len(present) > 1:
-		return nil, ambiguous(fmt.Sprintf("%d nodes are called %s", len(present), quoted(word)), present)
+		return nil, ambiguous(fmt.Sprintf("%d nodes are called %s", len(present), fields.Quote(word)), present)
 	case len(present) == 1 && len(before) > 0 && v.Time()-before[0].LeavingAt < sameNameFor.Milliseconds():
-		return nil, ambiguous("a node called "+quoted(word)+" was removed just now, and another one has the name", present)
+		return nil, ambiguous("a node called "+fields.Quote(word)+" was removed just now, and another one has the name", present)
 	case len(present) == 1:
 		return present[0], nil
 	case len(before) > 0:
 		return before[0], nil
 	}
-	return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "no node is called " + quoted(word), Hint: "'coflux nodes' lists them"}
+	return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "no node is called " + fields.Quote(word), Hint: "'coflux nodes' lists them"}
 }
 
 func ambiguous(message string, which []*state.Member) error {

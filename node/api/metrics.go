@@ -10,6 +10,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
@@ -56,7 +57,7 @@ func metricQuery(r *http.Request) (q journal.Query, err error) {
 		}
 		q.RunID = id.Run
 	}
-	if !plainText.MatchString(q.RunID) {
+	if !fields.PlainText.MatchString(q.RunID) {
 		return q, notFound("run", q.RunID)
 	}
 	q.Workspaces, q.Keys = listOf(values.Get("workspaces")), listOf(values.Get("keys"))
@@ -96,19 +97,19 @@ func (s *Server) postMetrics(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	var posted []postedMetric
-	if !b.has("entries") {
-		b.missing("entries")
+	if !b.Has("entries") {
+		b.Missing("entries")
 	}
-	b.into("entries", &posted)
+	b.Field("entries", &posted)
 	var batch string
-	b.into("batch", &batch)
+	b.Field("batch", &batch)
 	var entries []journal.Entry
 	for i, p := range posted {
 		switch {
 		case p.Metric != nil:
 		case p.Key == nil || *p.Key == "" || p.Value == nil || p.At == nil:
-			b.takes(fmt.Sprintf("entries.%d", i), "a point, with key, value and at")
-			return b.err()
+			b.Invalid(fmt.Sprintf("entries.%d", i), "a point, with key, value and at")
+			return b.Err()
 		default:
 			p.Metric = &journal.Metric{Key: *p.Key, Value: *p.Value, At: *p.At}
 		}

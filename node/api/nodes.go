@@ -34,10 +34,10 @@ func (s *Server) nodes(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
 	doc := s.Nodes.List(ctx)
-	doc.Nodes = orEmpty(doc.Nodes)
+	doc.Nodes = apitype.OrEmpty(doc.Nodes)
 	for i := range doc.Nodes {
 		n := &doc.Nodes[i]
-		n.Modules = orEmpty(n.Modules)
+		n.Modules = apitype.OrEmpty(n.Modules)
 		if n.Project != sees.project || !sees.by.Sees(n.Project, n.Workspace) {
 			n.Hidden = n.Project != "" // otherwise it has said nothing
 			n.Modules, n.Workspace, n.Provides = []apitype.NodeModule{}, "", nil
@@ -71,6 +71,6 @@ func (s *Server) trace(w http.ResponseWriter, r *http.Request) error {
 			return notFound("execution", execution)
 		}
 	}
-	writeJSON(w, http.StatusOK, map[string][]apitype.TraceEvent{"events": orEmpty(s.Trace(execution))})
+	writeJSON(w, http.StatusOK, map[string][]apitype.TraceEvent{"events": apitype.OrEmpty(s.Trace(execution))})
 	return nil
 }

@@ -35,16 +35,16 @@ type (
 	givenArgument []string
 	// givenOptions replace those with which the workflow is registered.
 	givenOptions struct {
-		Cache     *givenCache          `json:"cache,omitempty"`   // use an earlier result of equal arguments
-		Defer     *givenDefer          `json:"defer,omitempty"`   // of the runs that wait to start, only the newest one runs
-		Timeout   int64                `json:"timeout,omitempty"` // end an attempt after so many ms; 0 = never
-		Retries   *givenRetries        `json:"retries,omitempty"`
-		Recurrent bool                 `json:"recurrent,omitempty"` // run again after each null
-		Memo      bool                 `json:"memo,omitempty"`      // equal calls within the run share one result
-		Durable   bool                 `json:"durable,omitempty"`   // go on elsewhere when the node is lost
-		Requires  map[string]tagValues `json:"requires,omitempty"`  // tags that the node has to provide
-		Lease     int64                `json:"lease,omitempty"`     // ms that it may go on while its node is out of contact; 0 = as the mesh says
-		Priority  int                  `json:"priority,omitempty"`  // 0 to 9, 5 if nothing says it. Runs with a higher one start first, with all that they call
+		Cache     *givenCache                  `json:"cache,omitempty"`   // use an earlier result of equal arguments
+		Defer     *givenDefer                  `json:"defer,omitempty"`   // of the runs that wait to start, only the newest one runs
+		Timeout   int64                        `json:"timeout,omitempty"` // end an attempt after so many ms; 0 = never
+		Retries   *givenRetries                `json:"retries,omitempty"`
+		Recurrent bool                         `json:"recurrent,omitempty"` // run again after each null
+		Memo      bool                         `json:"memo,omitempty"`      // equal calls within the run share one result
+		Durable   bool                         `json:"durable,omitempty"`   // go on elsewhere when the node is lost
+		Requires  map[string]apitype.TagValues `json:"requires,omitempty"`  // tags that the node has to provide
+		Lease     int64                        `json:"lease,omitempty"`     // ms that it may go on while its node is out of contact; 0 = as the mesh says
+		Priority  int                          `json:"priority,omitempty"`  // 0 to 9, 5 if nothing says it. Runs with a higher one start first, with all that they call
 	}
 	givenCache struct {
 		Params    json.RawMessage `json:"params"`              // true, or the indexes of the arguments that have to be equal
@@ -105,17 +105,17 @@ type (
 		scheduleBody
 	}
 	scheduleTerms struct {
-		Requires map[string]tagValues `json:"requires,omitempty"` // tags that the node has to provide
-		Cron     string               `json:"cron,omitempty"`     // five fields, @daily and the like, or words such as "last working day at 18:00"
-		Every    int64                `json:"every,omitempty"`    // ms, counted from 1970-01-01 00:00 UTC
-		Timezone string               `json:"timezone,omitempty"` // for example Europe/Berlin; UTC if it was never given
-		Calendar string               `json:"calendar,omitempty"` // on whose working days it runs; an empty text for none
-		FreeDay  string               `json:"freeDay,omitempty"`  // what becomes of a due time on a free day: skip, before or after
-		Overlap  string               `json:"overlap,omitempty"`  // if the run before is not over: skip, queue, cancel or allow
-		CatchUp  json.RawMessage      `json:"catchUp,omitempty"`  // "all", or how old the latest missed time may be to be made up for, ms
-		Jitter   int64                `json:"jitter,omitempty"`   // ms
-		Priority int                  `json:"priority,omitempty"` // of its runs, 0 to 9; as the workflow says if it was never given
-		Labels   map[string]string    `json:"labels,omitempty"`   // of its runs
+		Requires map[string]apitype.TagValues `json:"requires,omitempty"` // tags that the node has to provide
+		Cron     string                       `json:"cron,omitempty"`     // five fields, @daily and the like, or words such as "last working day at 18:00"
+		Every    int64                        `json:"every,omitempty"`    // ms, counted from 1970-01-01 00:00 UTC
+		Timezone string                       `json:"timezone,omitempty"` // for example Europe/Berlin; UTC if it was never given
+		Calendar string                       `json:"calendar,omitempty"` // on whose working days it runs; an empty text for none
+		FreeDay  string                       `json:"freeDay,omitempty"`  // what becomes of a due time on a free day: skip, before or after
+		Overlap  string                       `json:"overlap,omitempty"`  // if the run before is not over: skip, queue, cancel or allow
+		CatchUp  json.RawMessage              `json:"catchUp,omitempty"`  // "all", or how old the latest missed time may be to be made up for, ms
+		Jitter   int64                        `json:"jitter,omitempty"`   // ms
+		Priority int                          `json:"priority,omitempty"` // of its runs, 0 to 9; as the workflow says if it was never given
+		Labels   map[string]string            `json:"labels,omitempty"`   // of its runs
 	}
 	awaitRunsBody struct {
 		WorkspaceID string   `json:"workspaceId"`

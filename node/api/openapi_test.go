@@ -320,7 +320,7 @@ func (s *schemas) of(t reflect.Type) object {
 	switch t {
 	case reflect.TypeFor[json.RawMessage]():
 		return object{}
-	case reflect.TypeFor[tagValues]():
+	case reflect.TypeFor[apitype.TagValues]():
 		return object{"description": "One value, true, false, or several values.", "anyOf": []object{{"type": "string"}, {"type": "boolean"}, {"type": "array", "items": object{"type": "string"}}}}
 	case reflect.TypeFor[givenArgument]():
 		return object{"title": `["json", TEXT]`, "description": "TEXT is the argument as JSON.", "type": "array", "items": object{"type": "string"}, "minItems": 2, "maxItems": 2}

@@ -34,7 +34,7 @@ func TestBadManifests(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			rep := ask(s, "POST", "/api/register_manifests", `{"workspaceId":"`+w+`","manifests":`+manifests+`}`)
-			checkRefusal(t, rep, 400, "bad_request", fields{"manifests": "invalid"})
+			checkRefusal(t, rep, 400, "bad_request", details{"manifests": "invalid"})
 		})
 	}
 	if m.store.Index() != before {
@@ -46,7 +46,7 @@ func TestRegisterAsAWorker(t *testing.T) {
 	t.Parallel()
 	m := newMemory(t)
 	s, w := m.server(nil)
-	checkRefusal(t, ask(s, "POST", "/api/register_manifests", `{"workspaceId":"`+w+`","worker":"N1","manifests":{}}`), 400, "bad_request", fields{"worker": "invalid"})
+	checkRefusal(t, ask(s, "POST", "/api/register_manifests", `{"workspaceId":"`+w+`","worker":"N1","manifests":{}}`), 400, "bad_request", details{"worker": "invalid"})
 	cron := func() (cron string) {
 		for r := range m.store.View().AllSchedules() {
 			cron = r.Plan.Cron

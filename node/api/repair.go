@@ -11,6 +11,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -21,25 +22,25 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.RepairStep{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Step: b.required("stepId", plainText, 200)}
+	q := &scheduler.RepairStep{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Step: b.RequiredString("stepId", fields.PlainText, 200)}
 	var texts map[string]string
 	var result, resultValue *string
-	b.into("arguments", &texts)
-	b.into("result", &result)
-	b.into("resultValue", &resultValue)
-	b.into("note", &q.Note)
-	b.into("alone", &q.Alone)
-	b.into("repeat", &q.Repeat)
-	b.into("check", &q.Check)
+	b.Field("arguments", &texts)
+	b.Field("result", &result)
+	b.Field("resultValue", &resultValue)
+	b.Field("note", &q.Note)
+	b.Field("alone", &q.Alone)
+	b.Field("repeat", &q.Repeat)
+	b.Field("check", &q.Check)
 	given := map[int]argument{} // by position from 1; 0 is the result
 	read := func(position int, field, text string) {
 		if given[position] = parseArgument(b, field, []string{"json", text}); len(given[position].beside.References) > 0 {
-			b.takes(field, "a plain value, without files")
+			b.Invalid(field, "a plain value, without files")
 		}
 	}
 	for key, text := range texts {
 		if position, err := strconv.Atoi(key); err != nil || position < 1 {
-			b.takes("arguments", `JSON texts by their position from 1, as in {"2": "7"}`)
+			b.Invalid("arguments", `JSON texts by their position from 1, as in {"2": "7"}`)
 		} else {
 			read(position, "arguments."+key, text)
 		}
@@ -50,11 +51,11 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request) error {
 	if resultValue != nil {
 		a, ok := parseGiven(*resultValue)
 		if !ok || result != nil || slices.ContainsFunc(a.beside.References, func(r state.Reference) bool { return r.Kind != "fragment" }) {
-			b.takes("resultValue", "a value as the Python client encodes it, without files or handles, in place of result")
+			b.Invalid("resultValue", "a value as the Python client encodes it, without files or handles, in place of result")
 		}
 		given[0] = a
 	}
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)

@@ -6,8 +6,9 @@ import (
 	"encoding/json"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
 const (
@@ -51,7 +52,7 @@ func wantsStale(r *http.Request) (bool, error) {
 	case "stale":
 		return true, nil
 	default:
-		return false, invalid("consistency", "invalid", "there is no consistency "+quoted(c)+": leave it out, or use stale")
+		return false, invalid("consistency", "invalid", "there is no consistency "+fields.Quote(c)+": leave it out, or use stale")
 	}
 }
 
@@ -105,13 +106,6 @@ func (s *Server) readRuns(w http.ResponseWriter, r *http.Request, workspace stri
 		}
 	}
 	return reading, err
-}
-
-func quoted(text string) string {
-	if len(text) > 100 {
-		text = strings.ToValidUTF8(text[:100], "") + "..."
-	}
-	return strconv.Quote(text)
 }
 
 func decimal(n int) string { return strconv.Itoa(n) }

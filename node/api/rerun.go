@@ -5,6 +5,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -15,11 +16,11 @@ func (s *Server) rerunStep(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	q := &scheduler.RerunStep{}
-	q.Workspace = b.required("workspaceId", plainText, maxName)
-	q.Step = b.required("stepId", plainText, 200)
-	q.RequestID = b.requestID()
-	b.into("sameVersion", &q.SameVersion)
-	b.into("keepFailures", &q.KeepFailures)
+	q.Workspace = b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
+	q.Step = b.RequiredString("stepId", fields.PlainText, 200)
+	q.RequestID = b.RequestID()
+	b.Field("sameVersion", &q.SameVersion)
+	b.Field("keepFailures", &q.KeepFailures)
 	answer, err := s.decideInWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
 	if err != nil {
 		return err

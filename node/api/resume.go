@@ -12,7 +12,7 @@ import (
 func (s *Server) resume(w http.ResponseWriter, r *http.Request) error {
 	b, err := readBody(w, r)
 	if err == nil {
-		err = b.err()
+		err = b.Err()
 	}
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -216,7 +217,7 @@ func dispatch(methods map[string]handler) handler {
 		}
 		if h == nil {
 			w.Header().Set("Allow", allow)
-			return &apitype.Error{Code: apitype.CodeMethod, Message: "this path does not answer " + quoted(r.Method), Hint: "it answers " + allow}
+			return &apitype.Error{Code: apitype.CodeMethod, Message: "this path does not answer " + fields.Quote(r.Method), Hint: "it answers " + allow}
 		}
 		return h(s, w, r)
 	}

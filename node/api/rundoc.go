@@ -161,7 +161,7 @@ func newRunDoc(v *state.View, workspace, id string) *runDoc {
 }
 
 func emptyRunDoc(v *state.View, run *state.Run) *runDoc {
-	doc := &runDoc{CreatedAt: run.CreatedAt, CreatedBy: newActor(v, run.CreatedBy), Schedule: run.Schedule, Labels: run.Labels, Requires: tags(run.Requires), Steps: map[string]*stepDoc{}}
+	doc := &runDoc{CreatedAt: run.CreatedAt, CreatedBy: newActor(v, run.CreatedBy), Schedule: run.Schedule, Labels: run.Labels, Requires: apitype.Tags(run.Requires), Steps: map[string]*stepDoc{}}
 	if run.Parent != "" {
 		parent := newExecRef(v, run.Parent, "", "")
 		doc.Parent = &parent
@@ -212,7 +212,7 @@ func newCache(c *state.Cache) *apitype.Cache {
 	}
 	params := json.RawMessage("true")
 	if !c.All {
-		params, _ = json.Marshal(orEmpty(c.Params)) // never fails
+		params, _ = json.Marshal(apitype.OrEmpty(c.Params)) // never fails
 	}
 	return &apitype.Cache{Params: params, MaxAge: c.MaxAge, Namespace: apitype.OrNil(c.Namespace), Version: apitype.OrNil(c.Version)}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -83,7 +84,7 @@ func parseRunFilter(r *http.Request) (f runFilter, err error) {
 	if text := r.URL.Query().Get("status"); text != "" {
 		for status := range strings.SplitSeq(text, ",") {
 			if !slices.Contains(statusNames, status) {
-				return f, invalid("status", "invalid", "there is no status "+quoted(status)+": give one or more of "+strings.Join(statusNames, ","))
+				return f, invalid("status", "invalid", "there is no status "+fields.Quote(status)+": give one or more of "+strings.Join(statusNames, ","))
 			}
 			f.statuses = append(f.statuses, status)
 			if status == statusFailed {
@@ -96,8 +97,8 @@ func parseRunFilter(r *http.Request) (f runFilter, err error) {
 		if !found {
 			module, target = "", text
 		}
-		if found && !moduleName.MatchString(module) || !targetName.MatchString(target) {
-			return f, invalid("workflow", "invalid", quoted(text)+" is no workflow: give its name, or module/name")
+		if found && !fields.ModuleName.MatchString(module) || !fields.TargetName.MatchString(target) {
+			return f, invalid("workflow", "invalid", fields.Quote(text)+" is no workflow: give its name, or module/name")
 		}
 		f.module, f.target = module, target
 	}
@@ -238,7 +239,7 @@ func parseRunsCursor(cursor string) (before int64, id string, err error) {
 	}
 	at, id, found := strings.Cut(cursor, ".")
 	before, perr := strconv.ParseInt(at, 10, 64)
-	if !found || perr != nil || before <= 0 || !plainText.MatchString(id) {
+	if !found || perr != nil || before <= 0 || !fields.PlainText.MatchString(id) {
 		return 0, "", invalid("before", "invalid", "the cursor was not made by this interface: leave it out to begin at the newest run")
 	}
 	return before, id, nil

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -12,6 +11,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -99,9 +100,9 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request) error {
 
 func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) scheduleDoc {
 	p := s.Plan
-	doc := scheduleDoc{Module: p.Module, Target: p.Target, Arguments: []*valueDoc{}, Requires: tags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: timeOrNil(p.Every),
+	doc := scheduleDoc{Module: p.Module, Target: p.Target, Arguments: []*valueDoc{}, Requires: apitype.Tags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: timeOrNil(p.Every),
 		Timezone: cmp.Or(p.Zone, "UTC"), Overlap: p.Overlap, CatchUp: json.RawMessage(strconv.FormatInt(p.CatchUp, 10)), Jitter: p.Jitter, Priority: p.Priority, Labels: p.Labels, Declared: s.Declared, Paused: s.Paused, Reason: apitype.OrNil(s.Reason), PausedAt: s.PausedAt, PausedBy: s.PausedBy,
-		Waiting: orEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newEachDoc(s)}
+		Waiting: apitype.OrEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newEachDoc(s)}
 	if p.Each != nil {
 		doc.Waiting = []int64{} // they are no times
 	}
@@ -126,40 +127,6 @@ func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) schedu
 	return doc
 }
 
-// planFields are the options of a schedule: their names in JSON, and in state.Plan.
-var planFields = map[string][]string{"cron": {"Cron", "Every"}, "every": {"Cron", "Every"}, "timezone": {"Zone"}, "overlap": {"Overlap"}, "catchUp": {"CatchUp"},
-	"jitter": {"Jitter"}, "requires": {"Requires"}, "priority": {"Priority"}, "labels": {"Labels"}, "calendar": {"Calendar"}, "freeDay": {"FreeDay"}}
-
-// parsePlan reads when a schedule is due and what happens then. What is wrong with the timing is said by the scheduler.
-func parsePlan(b *body) (p state.Plan, given []string) {
-	for field, names := range planFields {
-		if _, ok := b.fields[field]; ok {
-			given = append(given, names...)
-		}
-	}
-	slices.Sort(given)
-	b.into("cron", &p.Cron)
-	b.into("timezone", &p.Zone)
-	b.into("calendar", &p.Calendar)
-	b.into("freeDay", &p.FreeDay)
-	b.into("overlap", &p.Overlap)
-	if p.Every = b.millis("every"); len(p.Cron) > 200 {
-		b.takes("cron", "at most 200 characters")
-	}
-	p.Jitter, p.Requires = b.millis("jitter"), parseTags(b, "requires")
-	b.into("priority", &p.Priority)
-	b.into("labels", &p.Labels)
-	switch {
-	case !b.has("catchUp"):
-		p.CatchUp = scheduler.DefaultCatchUp
-	case string(b.fields["catchUp"]) == `"all"`:
-		p.CatchUp = state.CatchUpAll
-	default:
-		p.CatchUp = b.millis("catchUp")
-	}
-	return p, slices.Compact(given)
-}
-
 func (s *Server) createSchedule(w http.ResponseWriter, r *http.Request) error {
 	return s.putSchedule(w, r, true)
 }
@@ -173,22 +140,21 @@ func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, create bool
 	if err != nil {
 		return err
 	}
-	q := &scheduler.PutSchedule{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Name: b.required("name", plainText, 2*maxName+1), Create: create}
-	q.Plan, q.Given = parsePlan(b)
-	b.into("paused", &q.Paused)
+	q := &scheduler.PutSchedule{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, 2*fields.MaxName+1), Create: create}
+	q.Plan, q.Given = definition.ParsePlan(b)
+	b.Field("paused", &q.Paused)
 	if create {
-		q.Plan.Module, q.Plan.Target = b.required("module", moduleName, maxName), b.required("target", targetName, maxName)
-		if !b.has("arguments") {
-			b.fields["arguments"] = json.RawMessage("[]")
-		}
+		q.Plan.Module, q.Plan.Target = b.RequiredString("module", fields.ModuleName, fields.MaxName), b.RequiredString("target", fields.TargetName, fields.MaxName)
 	}
 	sub := &submission{named: map[string]argument{}}
-	if b.has("arguments") || b.has("namedArguments") {
-		sub.given = parseArguments(b)
+	if create || b.Has("arguments") || b.Has("namedArguments") {
+		if !create || b.Has("arguments") {
+			sub.given = parseArguments(b)
+		}
 		maps.Copy(sub.named, parseNamed(b))
 		q.Given = append(q.Given, "Arguments")
 	}
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
@@ -197,7 +163,7 @@ func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, create bool
 		return err
 	}
 	if slices.Contains(q.Given, "Arguments") {
-		if create && b.has("each") {
+		if create && b.Has("each") {
 			err = s.bindEach(ctx, b, q, sub)
 		}
 		if err == nil {
@@ -247,8 +213,8 @@ func (s *Server) onNamed(w http.ResponseWriter, r *http.Request, request func(id
 	if err != nil {
 		return err
 	}
-	workspace := b.required("workspaceId", plainText, maxName)
-	q, id := request(b.requestID(), workspace, b.required("name", plainText, 2*maxName+1))
+	workspace := b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
+	q, id := request(b.RequestID(), workspace, b.RequiredString("name", fields.PlainText, 2*fields.MaxName+1))
 	return s.changeWorkspace(w, r, b, workspace, q, id)
 }
 
@@ -279,7 +245,7 @@ func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.RunSchedule{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Name: b.required("name", plainText, 2*maxName+1)}
+	q := &scheduler.RunSchedule{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, 2*fields.MaxName+1)}
 	answer, err := s.decideInWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
 	if err != nil {
 		return err
@@ -327,23 +293,4 @@ func (s *Server) scheduleTimes(w http.ResponseWriter, r *http.Request) error {
 	}
 	writeJSON(w, http.StatusOK, map[string][]string{"times": times})
 	return nil
-}
-
-// parseSchedule reads the schedule in the definition of a workflow, nil for none, and says in a sentence what is wrong with it.
-func parseSchedule(text json.RawMessage) (*state.Plan, error) {
-	if len(text) == 0 || string(text) == "null" {
-		return nil, nil
-	}
-	in, err := parseBody(text)
-	if err != nil {
-		return nil, err
-	}
-	p, _ := parsePlan(in)
-	if err := in.err(); err != nil {
-		return nil, errors.New("its schedule: " + asError(err).Message)
-	}
-	if _, err := scheduler.ParseTiming(p); err != nil {
-		return nil, err
-	}
-	return &p, nil
 }

@@ -62,7 +62,7 @@ func TestScheduleLife(t *testing.T) {
 		return `{"workspaceId":"` + w + `","name":"days","module":"shop","target":"report","arguments":[],"each":{"argument":"day","atMost":2,"values":` + values + `}}`
 	}
 	for _, values := range []string{`[]`, `[{"a":1}]`, `3`} {
-		checkRefusal(t, ask(s, "POST", "/api/create_schedule", backfill(values)), 400, "bad_request", fields{"each": "invalid"})
+		checkRefusal(t, ask(s, "POST", "/api/create_schedule", backfill(values)), 400, "bad_request", details{"each": "invalid"})
 	}
 	changed(t, s, "create_schedule", backfill(`["2026-01-01","2026-01-02",3]`))
 	if row := m.store.View().Schedule(w, "days"); row == nil || strings.Join(row.Plan.Each.Values, " ") != `"2026-01-01" "2026-01-02" 3` || string(row.Plan.Arguments[0].Data) != `"2026-01-01"` {

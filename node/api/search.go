@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
 // maxMatches is how many matches a search gives.
@@ -45,8 +46,8 @@ func (s *Server) search(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if len(text) > maxName {
-		return invalid("query", "too_long", "a search has at most "+decimal(maxName)+" characters")
+	if len(text) > fields.MaxName {
+		return invalid("query", "too_long", "a search has at most "+decimal(fields.MaxName)+" characters")
 	}
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -54,15 +55,15 @@ func (s *Server) setSecret(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.SetSecret{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), By: PrincipalOf(r.Context()).Label()}
+	q := &scheduler.SetSecret{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), By: PrincipalOf(r.Context()).Label()}
 	q.Name = parseSecretName(b)
 	var value string
-	if b.into("value", &value); b.details["value"] == "" {
+	if b.Field("value", &value); !b.Failed("value") {
 		if problem := secretProblem(value); problem != "" {
-			b.wrong("value", "invalid", problem)
+			b.Reject("value", "invalid", problem)
 		}
 	}
-	if b.err() == nil {
+	if b.Err() == nil {
 		q.Sealed = s.Secrets.Seal(q.Workspace, q.Name, value)
 	}
 	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
@@ -73,19 +74,19 @@ func (s *Server) deleteSecret(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.DeleteSecret{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Name: parseSecretName(b)}
+	q := &scheduler.DeleteSecret{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: parseSecretName(b)}
 	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
 }
 
 // parseSecretName reads the name of a secret.
-func parseSecretName(b *body) string {
-	name := b.required("name", plainText, maxName)
+func parseSecretName(b *fields.Object) string {
+	name := b.RequiredString("name", fields.PlainText, fields.MaxName)
 	switch {
-	case b.details["name"] != "":
+	case b.Failed("name"):
 	case !scheduler.ValidSecret(name):
-		b.wrong("name", "invalid", "a secret becomes an environment variable: its name is letters, digits and _, and does not begin with a digit")
+		b.Reject("name", "invalid", "a secret becomes an environment variable: its name is letters, digits and _, and does not begin with a digit")
 	case strings.HasPrefix(name, "COFLUX_"):
-		b.wrong("name", "invalid", "names that begin with COFLUX_ are for the settings of Coflux")
+		b.Reject("name", "invalid", "names that begin with COFLUX_ are for the settings of Coflux")
 	}
 	return name
 }

@@ -64,7 +64,7 @@ func TestSecretsThatCannotBe(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			got := ask(s, "POST", "/api/set_secret", `{"workspaceId":"`+w+`","name":"`+c.name+`","value":`+c.value+`}`)
-			checkRefusal(t, got, 400, "bad_request", fields{c.field: "invalid"})
+			checkRefusal(t, got, 400, "bad_request", details{c.field: "invalid"})
 			if !strings.Contains(got.Body.String(), c.says) || strings.Contains(got.Body.String(), "12345678") {
 				t.Error(got.Body)
 			}

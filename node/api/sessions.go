@@ -36,7 +36,7 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 			continue
 		}
 		entry := apitype.Session{Connected: s.SilentSince == 0 && (alive[s.Node] || strings.HasPrefix(s.Node, scheduler.WorkerPrefix)), SilentSince: timeOrNil(s.SilentSince), Concurrency: s.Slots,
-			Node: s.NodeName, Targets: map[string][]string{}, Provides: tags(s.Provides), Accepts: tags(s.Accepts), Resources: ResourcesOf(s, stock)}
+			Node: s.NodeName, Targets: map[string][]string{}, Provides: apitype.Tags(s.Provides), Accepts: apitype.Tags(s.Accepts), Resources: ResourcesOf(s, stock)}
 		if byID && !strings.HasPrefix(s.Node, scheduler.WorkerPrefix) {
 			entry.NodeID = s.Node
 		}

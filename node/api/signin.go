@@ -19,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/api/openid"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -146,7 +147,7 @@ func (s *Server) returned(ctx context.Context, r *http.Request) (i *state.Issuer
 		return nil, by, "", refuse("the answer belongs to another login")
 	}
 	if said.Get("code") == "" {
-		return nil, by, "", refuse("%s says %s", i.URL, quoted(cmp.Or(said.Get("error_description"), said.Get("error"))))
+		return nil, by, "", refuse("%s says %s", i.URL, fields.Quote(cmp.Or(said.Get("error_description"), said.Get("error"))))
 	}
 	text, more, err := s.providers.Token(ctx, login, said.Get("code"))
 	if err != nil {

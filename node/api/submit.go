@@ -2,13 +2,14 @@ package api
 
 import (
 	"context"
-	"maps"
 	"net/http"
 	"slices"
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -90,36 +91,36 @@ func (s *Server) useChanges(ctx context.Context, sub *submission) (older string,
 }
 
 // parseSubmission reads the body; nothing is looked up.
-func parseSubmission(b *body) (*submission, error) {
+func parseSubmission(b *fields.Object) (*submission, error) {
 	sub := &submission{}
-	if sub.workspaceName = b.text("workspace", plainText, maxName); sub.workspaceName == "" || b.has("workspaceId") {
-		sub.Workspace = b.required("workspaceId", plainText, maxName)
+	if sub.workspaceName = b.String("workspace", fields.PlainText, fields.MaxName); sub.workspaceName == "" || b.Has("workspaceId") {
+		sub.Workspace = b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
 	}
-	sub.Module = b.required("module", moduleName, maxName)
-	sub.Target = b.required("target", targetName, maxName)
-	sub.IdempotencyKey = b.text("idempotencyKey", plainText, 200)
-	sub.RequestID = b.requestID()
-	sub.At = b.millis("at")
-	b.into("labels", &sub.Labels)
+	sub.Module = b.RequiredString("module", fields.ModuleName, fields.MaxName)
+	sub.Target = b.RequiredString("target", fields.TargetName, fields.MaxName)
+	sub.IdempotencyKey = b.String("idempotencyKey", fields.PlainText, 200)
+	sub.RequestID = b.RequestID()
+	sub.At = b.Millis("at")
+	b.Field("labels", &sub.Labels)
 	sub.given, sub.named = parseArguments(b), parseNamed(b)
 	if sub.named == nil && slices.ContainsFunc(sub.given, argument.isTyped) { // its parameter says what it means
 		sub.named = map[string]argument{}
 	}
-	sub.Options, sub.Given = parseOptions(b), scheduler.Given(maps.Keys(b.fields))
-	if err := b.err(); err != nil {
+	sub.Options, sub.Given = definition.ParseOptions(b), scheduler.Given(b.Names())
+	if err := b.Err(); err != nil {
 		return nil, err
 	}
 	return sub, nil
 }
 
 // parseArguments reads `[["json", "<text>"], ...]`, and "value" for "json" where the text is that of a givenValue.
-func parseArguments(b *body) (out []argument) {
-	if !b.has("arguments") {
-		b.missing("arguments")
+func parseArguments(b *fields.Object) (out []argument) {
+	if !b.Has("arguments") {
+		b.Missing("arguments")
 		return nil
 	}
 	var list [][]string
-	b.into("arguments", &list)
+	b.Field("arguments", &list)
 	for i, a := range list {
 		field := "arguments." + strconv.Itoa(i)
 		out = append(out, parseArgument(b, field, a))
@@ -128,9 +129,9 @@ func parseArguments(b *body) (out []argument) {
 }
 
 // parseNamed reads `{"name": ["json", "<text>"], ...}`.
-func parseNamed(b *body) map[string]argument {
+func parseNamed(b *fields.Object) map[string]argument {
 	var given map[string][]string
-	b.into("namedArguments", &given)
+	b.Field("namedArguments", &given)
 	if given == nil {
 		return nil
 	}
@@ -141,7 +142,7 @@ func parseNamed(b *body) map[string]argument {
 	return out
 }
 
-func parseArgument(b *body, field string, given []string) argument {
+func parseArgument(b *fields.Object, field string, given []string) argument {
 	if len(given) == 2 && given[0] == "value" {
 		if a, ok := parseGiven(given[1]); ok {
 			return a
@@ -151,16 +152,16 @@ func parseArgument(b *body, field string, given []string) argument {
 		return argument{typed: &given[1]}
 	}
 	if len(given) != 2 || given[0] != "json" {
-		b.takes(field, `["json", TEXT], where TEXT is the argument as JSON`)
+		b.Invalid(field, `["json", TEXT], where TEXT is the argument as JSON`)
 		return argument{}
 	}
 	a, err := wrap([]byte(given[1]))
 	switch err {
 	case nil:
 	case errTooDeep:
-		b.wrong(field, "too_deep", field+" is nested too deeply")
+		b.Reject(field, "too_deep", field+" is nested too deeply")
 	default:
-		b.wrong(field, "not_json", field+" is not JSON")
+		b.Reject(field, "not_json", field+" is not JSON")
 	}
 	return a
 }
@@ -171,9 +172,9 @@ func (s *Server) cancelExecution(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	workspace := b.required("workspaceId", plainText, maxName)
-	execution := b.required("executionId", plainText, 200)
-	if err := b.err(); err != nil {
+	workspace := b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
+	execution := b.RequiredString("executionId", fields.PlainText, 200)
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if _, ok := state.ParseExecutionID(execution); !ok {

@@ -204,7 +204,7 @@ func TestRerun(t *testing.T) {
 	m.must(&scheduler.Cancel{Workspace: w, Execution: got.ExecutionID})
 	body := `{"workspaceId":"` + w + `","stepId":"` + got.StepID + `"}`
 	checkRefusal(t, ask(s, "POST", "/api/rerun_step", body, "X-Project", "acme"), 404, "not_found", nil)
-	checkRefusal(t, ask(s, "POST", "/api/rerun_step", `{}`), 400, "bad_request", fields{"workspaceId": "required", "stepId": "required"})
+	checkRefusal(t, ask(s, "POST", "/api/rerun_step", `{}`), 400, "bad_request", details{"workspaceId": "required", "stepId": "required"})
 	rep := ask(s, "POST", "/api/rerun_step", body)
 	var out struct {
 		ExecutionID string

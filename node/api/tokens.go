@@ -8,6 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -46,15 +47,15 @@ func (s *Server) createToken(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	by := PrincipalOf(r.Context())
-	q := &scheduler.CreateToken{Name: b.text("name", plainText, 100), Role: scheduler.RoleSubmit, Project: by.Project, Workspaces: slices.Clone(by.Workspaces)}
-	b.into("role", &q.Role)
-	b.into("workspaces", &q.Workspaces)
-	b.into("expiresAt", &q.ExpiresAt)
+	q := &scheduler.CreateToken{Name: b.String("name", fields.PlainText, 100), Role: scheduler.RoleSubmit, Project: by.Project, Workspaces: slices.Clone(by.Workspaces)}
+	b.Field("role", &q.Role)
+	b.Field("workspaces", &q.Workspaces)
+	b.Field("expiresAt", &q.ExpiresAt)
 	if q.ExpiresAt < 0 || q.ExpiresAt > 1<<40 {
-		b.takes("expiresAt", "seconds since 1970, or 0 for never")
+		b.Invalid("expiresAt", "seconds since 1970, or 0 for never")
 	}
 	q.ExpiresAt *= 1000
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if named, err := s.namedProject(r); err != nil {
@@ -82,8 +83,8 @@ func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.RevokeToken{Token: b.required("externalId", plainText, maxName)}
-	if err := b.err(); err != nil {
+	q := &scheduler.RevokeToken{Token: b.RequiredString("externalId", fields.PlainText, fields.MaxName)}
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if _, err := s.decideFor(w, r, q); err != nil {

@@ -2,18 +2,14 @@ package api
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
-	"github.com/coflux-mesh/coflux/node/storage/filescan"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -25,45 +21,6 @@ type Looks interface {
 	LookSoon(workspace, name string)
 	// TryLook tells what a trigger would find now.
 	TryLook(ctx context.Context, t *state.Trigger) (wire.Watch, error)
-}
-
-// maxWatched is how many patterns or workflows a trigger may name.
-const maxWatched = 100
-
-// ParseSource reads the trigger in the definition of a workflow, nil for none, and says in a sentence what is wrong with it.
-func ParseSource(text json.RawMessage) (*state.Source, error) {
-	if len(text) == 0 || string(text) == "null" {
-		return nil, nil
-	}
-	var given apitype.Source
-	if json.Unmarshal(text, &given) != nil || !slices.Contains([]string{state.SourceFiles, state.SourceFunction, state.SourceFinished}, given.Kind) {
-		return nil, errors.New("its trigger is not an object of the kind files, function or finished")
-	}
-	s := state.Source(given)
-	switch {
-	case len(s.Name) > maxName:
-		return nil, fmt.Errorf("the name of its trigger has more than %d bytes", maxName)
-	case len(s.What) == 0 || len(s.What) > maxWatched || len(s.Exclude) > maxWatched ||
-		slices.ContainsFunc(slices.Concat(s.What, s.Exclude), func(w string) bool { return len(w) > 1024 }):
-		return nil, fmt.Errorf("its trigger names from 1 to %d patterns or workflows, of at most 1024 bytes", maxWatched)
-	case !isMillis(s.Every) || !isMillis(s.Timeout) || !isMillis(s.Rest) || s.Every < 1000 && s.Kind != state.SourceFinished || s.Batch < state.BatchAll:
-		return nil, errors.New("its trigger looks at most once a second, and has no negative numbers")
-	}
-	for _, what := range s.What {
-		if _, err := filescan.Parse(what); err != nil && s.Kind == state.SourceFiles {
-			return nil, fmt.Errorf("its trigger: %w", err)
-		}
-	}
-	if _, err := filescan.ParseExclusions(s.Exclude); err != nil {
-		return nil, fmt.Errorf("its trigger: %w", err)
-	}
-	if err := scheduler.CheckExpect(&s); err != nil {
-		return nil, fmt.Errorf("expect= of its trigger: %w", err)
-	}
-	if s.Node != "" {
-		s.Requires = map[string][]string{"node": {scheduler.NodeTag(s.Node)}}
-	}
-	return &s, scheduler.CheckTags(s.Requires)
 }
 
 // triggers lists the triggers of a workspace by name, or the one that the parameter name names. Only the leader knows their latest looks, so it answers
@@ -136,8 +93,8 @@ func newTriggerDoc(t *state.Trigger, w wire.Watch) apitype.Trigger {
 }
 
 func newLookDoc(w wire.Watch) *apitype.Look {
-	return &apitype.Look{At: w.At, Node: w.Node, Error: w.Last.Error, Runs: w.Last.Runs, Found: orEmpty(w.Last.Found), Waits: w.Last.Waits,
-		Warning: w.Last.Warning, Notes: orEmpty(w.Last.Notes), Output: orEmpty(w.Last.Output)}
+	return &apitype.Look{At: w.At, Node: w.Node, Error: w.Last.Error, Runs: w.Last.Runs, Found: apitype.OrEmpty(w.Last.Found), Waits: w.Last.Waits,
+		Warning: w.Last.Warning, Notes: apitype.OrEmpty(w.Last.Notes), Output: apitype.OrEmpty(w.Last.Output)}
 }
 
 // watches says in a few words what a source is.
@@ -189,8 +146,8 @@ func (s *Server) looking(w http.ResponseWriter, r *http.Request) (Looks, *state.
 	if err != nil {
 		return nil, nil, err
 	}
-	workspace, name := b.required("workspaceId", plainText, maxName), b.required("name", plainText, 2*maxName+1)
-	if err := b.err(); err != nil {
+	workspace, name := b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), b.RequiredString("name", fields.PlainText, 2*fields.MaxName+1)
+	if err := b.Err(); err != nil {
 		return nil, nil, err
 	}
 	reading, err := s.readWorkspace(w, r, workspace)

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api/webhook"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -22,9 +22,6 @@ const (
 	usualHookSize, mostHookSize   = 1 << 20, 25 << 20
 	leastHookSecret               = 16
 )
-
-// hookSecret is a secret that a header can carry.
-var hookSecret = form{regexp.MustCompile(`^[!-~]([ -~]*[!-~])?$`), "letters, digits and signs of ASCII, without spaces at the ends"}
 
 func senderOf(t state.WebhookTerms) webhook.Sender {
 	return webhook.Sender{Preset: t.Sender, Signature: t.Signature, ID: t.DeliveryID}
@@ -74,49 +71,49 @@ func lockedWebhook() *apitype.Error {
 }
 
 // parseTerms changes the terms that a body names.
-func parseTerms(b *body, t *state.WebhookTerms) {
-	if b.has("module") || b.has("target") || t.Module == "" {
-		t.Module, t.Target = b.required("module", moduleName, maxName), b.required("target", targetName, maxName)
+func parseTerms(b *fields.Object, t *state.WebhookTerms) {
+	if b.Has("module") || b.Has("target") || t.Module == "" {
+		t.Module, t.Target = b.RequiredString("module", fields.ModuleName, fields.MaxName), b.RequiredString("target", fields.TargetName, fields.MaxName)
 	}
-	b.into("body", &t.Body)
+	b.Field("body", &t.Body)
 	parseSender(b, t)
-	if b.has("headers") {
+	if b.Has("headers") {
 		t.Headers = nil // the old ones belong to a row
-		b.into("headers", &t.Headers)
+		b.Field("headers", &t.Headers)
 	}
 	for parameter, header := range t.Headers.Sorted() {
 		switch {
 		case !webhook.IsHeaderName(header):
-			b.wrong("headers", "invalid", quoted(header)+" is not the name of a header")
+			b.Reject("headers", "invalid", fields.Quote(header)+" is not the name of a header")
 		case senderOf(*t).IsCredential(header):
-			b.wrong("headers", "invalid", "the header "+header+" cannot be an argument, because everybody who sees the run could then call the webhook")
+			b.Reject("headers", "invalid", "the header "+header+" cannot be an argument, because everybody who sees the run could then call the webhook")
 		case parameter == t.Body:
-			b.wrong("headers", "invalid", "the parameter "+quoted(parameter)+" cannot get both the body and a header")
+			b.Reject("headers", "invalid", "the parameter "+fields.Quote(parameter)+" cannot get both the body and a header")
 		}
 	}
-	if b.into("wait", &t.Wait); t.Wait < 0 || t.Wait > maxAwait {
-		b.wrong("wait", "invalid", "the answer of a webhook waits for at most five minutes")
+	if b.Field("wait", &t.Wait); t.Wait < 0 || t.Wait > maxAwait {
+		b.Reject("wait", "invalid", "the answer of a webhook waits for at most five minutes")
 	}
-	if b.into("perMinute", &t.PerMinute); t.PerMinute < 1 || t.PerMinute > mostPerMinute {
-		b.wrong("perMinute", "invalid", fmt.Sprintf("the limit of a webhook is 1 to %d runs a minute", mostPerMinute))
+	if b.Field("perMinute", &t.PerMinute); t.PerMinute < 1 || t.PerMinute > mostPerMinute {
+		b.Reject("perMinute", "invalid", fmt.Sprintf("the limit of a webhook is 1 to %d runs a minute", mostPerMinute))
 	}
-	if b.into("maxSize", &t.MaxSize); t.MaxSize < 1 || t.MaxSize > mostHookSize {
-		b.wrong("maxSize", "invalid", fmt.Sprintf("the limit of a body is 1 byte to %d MiB", mostHookSize>>20))
+	if b.Field("maxSize", &t.MaxSize); t.MaxSize < 1 || t.MaxSize > mostHookSize {
+		b.Reject("maxSize", "invalid", fmt.Sprintf("the limit of a body is 1 byte to %d MiB", mostHookSize>>20))
 	}
 }
 
 // parseSender changes the terms that say how requests are authenticated and identified.
-func parseSender(b *body, t *state.WebhookTerms) {
-	b.into("sender", &t.Sender)
+func parseSender(b *fields.Object, t *state.WebhookTerms) {
+	b.Field("sender", &t.Sender)
 	if t.Sender = strings.ToLower(t.Sender); t.Sender != "" && !slices.Contains(webhook.Presets(), t.Sender) {
-		b.wrong("sender", "invalid", "there is no preset for the sender "+quoted(t.Sender)+": choose one of "+strings.Join(webhook.Presets(), ", ")+
+		b.Reject("sender", "invalid", "there is no preset for the sender "+fields.Quote(t.Sender)+": choose one of "+strings.Join(webhook.Presets(), ", ")+
 			", or say where its signature and delivery id are")
 	}
-	if b.into("signature", &t.Signature); t.Signature != "" && !webhook.IsHeaderName(t.Signature) {
-		b.wrong("signature", "invalid", quoted(t.Signature)+" is not the name of a header")
+	if b.Field("signature", &t.Signature); t.Signature != "" && !webhook.IsHeaderName(t.Signature) {
+		b.Reject("signature", "invalid", fields.Quote(t.Signature)+" is not the name of a header")
 	}
-	if b.into("deliveryId", &t.DeliveryID); t.DeliveryID != "" && !webhook.IsIDPlace(t.DeliveryID) {
-		b.wrong("deliveryId", "invalid", quoted(t.DeliveryID)+" does not say where the delivery id is: write header:NAME, body:FIELD or body:FIELD.FIELD")
+	if b.Field("deliveryId", &t.DeliveryID); t.DeliveryID != "" && !webhook.IsIDPlace(t.DeliveryID) {
+		b.Reject("deliveryId", "invalid", fields.Quote(t.DeliveryID)+" does not say where the delivery id is: write header:NAME, body:FIELD or body:FIELD.FIELD")
 	}
 }
 
@@ -135,7 +132,7 @@ func (s *Server) checkTerms(v *state.View, workspace string, t state.WebhookTerm
 	}
 	for _, name := range given {
 		if !slices.ContainsFunc(f.Parameters, func(p apitype.Parameter) bool { return p.Name == name }) {
-			return refuse(fmt.Sprintf("%s has no parameter %s", t.Target, quoted(name)))
+			return refuse(fmt.Sprintf("%s has no parameter %s", t.Target, fields.Quote(name)))
 		}
 	}
 	for _, p := range f.Parameters {
@@ -147,12 +144,12 @@ func (s *Server) checkTerms(v *state.View, workspace string, t state.WebhookTerm
 }
 
 // newHookSecret encrypts the secret that a body has, or a new one.
-func (s *Server) newHookSecret(b *body, workspace, name string) []byte {
-	secret := b.text("secret", hookSecret, 1000)
-	if !b.has("secret") {
+func (s *Server) newHookSecret(b *fields.Object, workspace, name string) []byte {
+	secret := b.String("secret", fields.HeaderValue, 1000)
+	if !b.Has("secret") {
 		secret = webhook.NewSecret()
 	} else if len(secret) < leastHookSecret {
-		b.wrong("secret", "invalid", fmt.Sprintf("the secret of a webhook has at least %d characters, so that nobody guesses it", leastHookSecret))
+		b.Reject("secret", "invalid", fmt.Sprintf("the secret of a webhook has at least %d characters, so that nobody guesses it", leastHookSecret))
 	}
 	return s.Secrets.Seal(workspace, sealedAs(name), secret)
 }
@@ -162,11 +159,11 @@ func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.AddWebhook{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Name: b.required("name", plainText, maxName),
+	q := &scheduler.AddWebhook{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, fields.MaxName),
 		Terms: state.WebhookTerms{PerMinute: usualPerMinute, MaxSize: usualHookSize}}
 	parseTerms(b, &q.Terms)
 	q.Sealed = s.newHookSecret(b, q.Workspace, q.Name)
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	reading, err := s.readWorkspace(w, r, q.Workspace)
@@ -197,13 +194,13 @@ func (s *Server) tellSecret(w http.ResponseWriter, workspace, name string, answe
 }
 
 // readChange reads a request about a webhook that exists.
-func readChange(w http.ResponseWriter, r *http.Request) (*body, *scheduler.ChangeWebhook, error) {
+func readChange(w http.ResponseWriter, r *http.Request) (*fields.Object, *scheduler.ChangeWebhook, error) {
 	b, err := readBody(w, r)
 	if err != nil {
 		return nil, nil, err
 	}
-	q := &scheduler.ChangeWebhook{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName), Name: b.required("name", plainText, maxName)}
-	return b, q, b.err()
+	q := &scheduler.ChangeWebhook{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, fields.MaxName)}
+	return b, q, b.Err()
 }
 
 func (s *Server) updateWebhook(w http.ResponseWriter, r *http.Request) error {
@@ -220,8 +217,8 @@ func (s *Server) updateWebhook(w http.ResponseWriter, r *http.Request) error {
 		return notFound("webhook", q.Name)
 	}
 	terms := h.Terms
-	if parseTerms(b, &terms); b.err() != nil {
-		return b.err()
+	if parseTerms(b, &terms); b.Err() != nil {
+		return b.Err()
 	}
 	if err := s.checkTerms(reading.View, q.Workspace, terms); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -45,8 +46,8 @@ func (s *Server) workerDied(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	id := b.required("sessionId", plainText, 200)
-	if err := b.err(); err != nil {
+	id := b.RequiredString("sessionId", fields.PlainText, 200)
+	if err := b.Err(); err != nil {
 		return err
 	}
 	reading, err := s.State.Read(r.Context(), false)

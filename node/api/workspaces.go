@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -38,8 +39,8 @@ func (s *Server) createWorkspace(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.CreateWorkspace{RequestID: b.requestID(), Name: b.required("name", plainText, 200), Base: b.text("baseId", plainText, maxName)}
-	if err := b.err(); err != nil {
+	q := &scheduler.CreateWorkspace{RequestID: b.RequestID(), Name: b.RequiredString("name", fields.PlainText, 200), Base: b.String("baseId", fields.PlainText, fields.MaxName)}
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if q.Project, err = s.project(r); err != nil {
@@ -61,9 +62,9 @@ func (s *Server) updateWorkspace(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	_, rebase := b.fields["baseId"] // null takes the base away
-	q := &scheduler.UpdateWorkspace{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName),
-		Name: b.text("name", plainText, 200), Rebase: rebase, Base: b.text("baseId", plainText, maxName)}
+	rebase := b.Raw("baseId") != nil // null takes the base away
+	q := &scheduler.UpdateWorkspace{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName),
+		Name: b.String("name", fields.PlainText, 200), Rebase: rebase, Base: b.String("baseId", fields.PlainText, fields.MaxName)}
 	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
 }
 
@@ -72,7 +73,7 @@ func (s *Server) pauseWorkspace(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.PauseWorkspace{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName)}
+	q := &scheduler.PauseWorkspace{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)}
 	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
 }
 
@@ -81,7 +82,7 @@ func (s *Server) resumeWorkspace(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.ResumeWorkspace{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName)}
+	q := &scheduler.ResumeWorkspace{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)}
 	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
 }
 
@@ -90,12 +91,12 @@ func (s *Server) archiveWorkspace(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return err
 	}
-	q := &scheduler.ArchiveWorkspace{RequestID: b.requestID(), Workspace: b.required("workspaceId", plainText, maxName)}
+	q := &scheduler.ArchiveWorkspace{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)}
 	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
 }
 
 // changeWorkspace submits a change of a workspace and answers without a body.
-func (s *Server) changeWorkspace(w http.ResponseWriter, r *http.Request, b *body, workspace string, q scheduler.Request, id *string) error {
+func (s *Server) changeWorkspace(w http.ResponseWriter, r *http.Request, b *fields.Object, workspace string, q scheduler.Request, id *string) error {
 	if _, err := s.decideInWorkspace(w, r, b, workspace, q, id); err != nil {
 		return err
 	}
@@ -107,8 +108,8 @@ func (s *Server) changeWorkspace(w http.ResponseWriter, r *http.Request, b *body
 }
 
 // decideInWorkspace is decideOnce for a request about a workspace, which has to be one that the client may see.
-func (s *Server) decideInWorkspace(w http.ResponseWriter, r *http.Request, b *body, workspace string, q scheduler.Request, id *string) (scheduler.Answer, error) {
-	if err := b.err(); err != nil {
+func (s *Server) decideInWorkspace(w http.ResponseWriter, r *http.Request, b *fields.Object, workspace string, q scheduler.Request, id *string) (scheduler.Answer, error) {
+	if err := b.Err(); err != nil {
 		return scheduler.Answer{}, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)

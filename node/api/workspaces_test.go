@@ -58,9 +58,9 @@ func TestWorkspaceLife(t *testing.T) {
 	}
 	this := `{"workspaceId":"` + id + `"`
 	expect("dev/joe", &w, "active")
-	checkRefusal(t, ask(s, "POST", "/api/archive_workspace", `{"workspaceId":"`+w+`"}`), 400, "bad_request", fields{"workspaceId": "has_dependencies"})
-	checkRefusal(t, ask(s, "POST", "/api/update_workspace", `{"workspaceId":"`+w+`","baseId":"`+id+`"}`), 400, "bad_request", fields{"baseId": "invalid"})
-	checkRefusal(t, ask(s, "POST", "/api/update_workspace", this+`,"name":"default"}`), 400, "bad_request", fields{"name": "exists"})
+	checkRefusal(t, ask(s, "POST", "/api/archive_workspace", `{"workspaceId":"`+w+`"}`), 400, "bad_request", details{"workspaceId": "has_dependencies"})
+	checkRefusal(t, ask(s, "POST", "/api/update_workspace", `{"workspaceId":"`+w+`","baseId":"`+id+`"}`), 400, "bad_request", details{"baseId": "invalid"})
+	checkRefusal(t, ask(s, "POST", "/api/update_workspace", this+`,"name":"default"}`), 400, "bad_request", details{"name": "exists"})
 	for range 2 {
 		changed(t, s, "pause_workspace", this+`}`)
 		expect("dev/joe", &w, "paused")
@@ -186,7 +186,7 @@ func TestOtherProjectsDoNotExist(t *testing.T) {
 	}
 	for _, path := range []string{"create_workspace", "update_workspace"} {
 		rep := ask(s, "POST", "/api/"+path, own+`,"name":"derived","baseId":"`+w+`"}`, "X-Project", "acme")
-		checkRefusal(t, rep, 400, "bad_request", fields{"baseId": "invalid"})
+		checkRefusal(t, rep, 400, "bad_request", details{"baseId": "invalid"})
 	}
 	if m.store.Index() != before {
 		t.Error("the state changed")

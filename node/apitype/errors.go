@@ -12,8 +12,9 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
 
-// The codes that are not the scheduler's own.
+// The error codes of the HTTP layer. Package scheduler declares the others, and also CodeBadRequest.
 const (
+	CodeBadRequest      = "bad_request"
 	CodeMethod          = "method_not_allowed"
 	CodeVersionMismatch = "version_mismatch"
 	CodeNoQuorum        = "no_quorum"

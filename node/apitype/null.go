@@ -1,9 +1,26 @@
 package apitype
 
-// OrNil is a text for a field of a document that is null if there is none.
+// OrNil returns a pointer to s, or nil if s is empty.
 func OrNil(s string) *string {
 	if s == "" {
 		return nil
 	}
 	return &s
+}
+
+// OrEmpty returns list, or an empty list instead of nil, which JSON would encode as null.
+func OrEmpty[T any](list []T) []T {
+	if list == nil {
+		return []T{}
+	}
+	return list
+}
+
+// Tags returns a copy of t in which neither the map nor a list is nil.
+func Tags(t map[string][]string) map[string][]string {
+	doc := map[string][]string{}
+	for name, values := range t {
+		doc[name] = OrEmpty(values)
+	}
+	return doc
 }

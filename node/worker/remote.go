@@ -173,3 +173,10 @@ func (b workerBlobs) Hold(ctx context.Context, keys []string) error {
 
 // holdAtOnce is how many blobs a worker names in one request for leases.
 const holdAtOnce = 5000
+
+// isRejected reports whether the node has refused a batch of log lines or metrics for its content,
+// so that a retry would fail too.
+func isRejected(err error) bool {
+	refused, ok := errors.AsType[*client.Error](err)
+	return ok && (refused.Status == http.StatusBadRequest || refused.Status == http.StatusRequestEntityTooLarge)
+}

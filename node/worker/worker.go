@@ -102,8 +102,8 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 		return nil, err
 	}
 	session.Schema = state.Introduced.Supports()
-	w.logs = logs.NewRemoteQueue(logs.GatherLines, cfg.Client.PostLogs, logger)
-	w.metrics = logs.NewRemoteQueue(logs.GatherMetrics, cfg.Client.PostMetrics, logger)
+	w.logs = logs.NewRemoteQueue(logs.GatherLines, cfg.Client.PostLogs, isRejected, logger)
+	w.metrics = logs.NewRemoteQueue(logs.GatherMetrics, cfg.Client.PostMetrics, isRejected, logger)
 	blobs := workerBlobs{blob.NewMesh(blob.Config{Self: w.id, Local: w.local, Peers: remoteBlobs{cfg.Client}, Log: logger}), w.local, cfg.Client}
 	w.agent = agent.New(agent.Config{
 		Open:        session,

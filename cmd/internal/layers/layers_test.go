@@ -26,7 +26,7 @@ var may = map[string][]string{
 	// and trust to recognise tokens.
 	"cmd/internal/daemon": {"node", "node/text/decode", "node/mesh/keys", "node/mesh/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
 	// Data for the eyes of developers: decides with the scheduler, and writes what a node would.
-	"cmd/internal/sample": {"node/api", "node/api/client", "node/storage/asset", "node/storage/blob", "node/telemetry/journal", "scheduler", "consensus", "consensus/state", "cmd/internal/version"},
+	"cmd/internal/sample": {"node/storage/asset", "node/storage/blob", "node/telemetry/journal", "scheduler", "consensus", "consensus/state", "cmd/internal/version", "node/apitype", "node/code/definition"},
 	"cmd/internal/ics":    {"scheduler/timezones"},
 	"cmd/internal/...":    {"node", "node/api/client", "node/text/suggest", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},
 	// Assembles a node.
@@ -34,29 +34,29 @@ var may = map[string][]string{
 	// The items of streams, for agents and workers.
 	"node/storage/streams": {"node/storage/archive", "node/internal/clock", "node/wire", "scheduler", "consensus/state", "pyexec"},
 	// How nodes ask each other, and find the leader.
-	"node/mesh/peers": {"node/leader", "node/wire", "node/internal/panics", "node/api", "node/storage/blob", "node/storage/blob/maintenance", "node/telemetry/journal", "node/telemetry/logs", "scheduler", "consensus", "consensus/transport", "consensus/state"},
+	"node/mesh/peers": {"node/leader", "node/wire", "node/internal/panics", "node/storage/blob", "node/storage/blob/maintenance", "node/telemetry/journal", "node/telemetry/logs", "scheduler", "consensus", "consensus/transport", "consensus/state", "node/apitype"},
 	// Which nodes are there, and how one leaves.
-	"node/mesh/members": {"node/mesh/peers", "node/wire", "node/leader", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/storage/blob/maintenance", "node/api", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
+	"node/mesh/members": {"node/mesh/peers", "node/wire", "node/leader", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones", "node/apitype"},
 	// An agent without a node.
 	"node/worker": {"node/code/modules", "node/storage/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/storage/blob", "node/internal/clock", "node/telemetry/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
 	// The Python code that a node serves.
-	"node/code/modules": {"node/mesh/members", "node/agent", "node/mesh/gossip", "node/api", "node/api/client", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine"},
+	"node/code/modules": {"node/mesh/members", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "node/apitype", "node/code/definition"},
 	// Keeps room for the state.
 	"node/storage/disk": {"node/storage/blob", "node/internal/clock"},
 	// Backups, restoring, a mesh without its majority.
-	"node/mesh/recovery": {"node/mesh/peers", "node/mesh/keys", "node/api", "node/storage/archive", "node/storage/backup", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/logstore", "consensus/transport", "consensus/state"},
+	"node/mesh/recovery": {"node/mesh/peers", "node/mesh/keys", "node/storage/archive", "node/storage/backup", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/logstore", "consensus/transport", "consensus/state", "node/apitype"},
 	// The secret of the mesh, tokens, certificates, joining.
-	"node/mesh/keys": {"node/text/decode", "node/mesh/peers", "node/api", "node/internal/clock", "node/secret/vault", "scheduler", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "consensus/state"},
+	"node/mesh/keys": {"node/text/decode", "node/mesh/peers", "node/internal/clock", "node/secret/vault", "scheduler", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "consensus/state", "node/apitype"},
 	// Decides, and tells the agents.
 	"node/leader": {"node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/archive", "node/secret/vault", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
 	// Runs what the leader assigns.
-	"node/agent": {"node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "node/api/client", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones"},
+	"node/agent": {"node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype"},
 	// What agents and the leader say to each other.
-	"node/wire": {"consensus/state", "scheduler", "node/api/client"},
+	"node/wire": {"consensus/state", "scheduler", "node/apitype"},
 	// How busy the machine is.
-	"node/telemetry/machine": {"node/api/client"},
+	"node/telemetry/machine": {"node/apitype"},
 	// Stages of executions, as clients see them.
-	"node/telemetry/trace": {"node/api/client"},
+	"node/telemetry/trace": {"node/apitype"},
 	// Keeps a panic from ending the node.
 	"node/internal/panics": {"consensus/state"},
 	// For tests.
@@ -66,9 +66,15 @@ var may = map[string][]string{
 	// For tests.
 	"node/testkit/mutation": nil,
 	// Answers HTTP requests; bundle, environment: what a client can mend.
-	"node/api": {"node/storage/filescan", "node/wire", "node/value/render", "node/api/webhook", "node/storage/archive", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/client", "node/api/compat", "scheduler", "scheduler/holidays", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones"},
-	// Speaks HTTP with a node, and defines the documents.
-	"node/api/client": {"node/api/compat", "consensus/trust"},
+	"node/api": {"node/wire", "node/value/render", "node/api/webhook", "node/storage/archive", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "scheduler/holidays", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields"},
+	// The requests, documents and errors of the HTTP API.
+	"node/apitype": nil,
+	// Decodes JSON objects field by field.
+	"node/internal/fields": {"node/apitype"},
+	// Validates the definitions of workflows.
+	"node/code/definition": {"consensus/state", "node/apitype", "node/internal/fields", "node/storage/filescan", "node/value/schema", "scheduler"},
+	// The Go client of the HTTP API.
+	"node/api/client": {"node/api/compat", "consensus/trust", "node/apitype"},
 	// Keeps older nodes from ignoring request fields.
 	"node/api/compat": nil,
 	// The web page.
@@ -101,7 +107,7 @@ var may = map[string][]string{
 	// Finished runs on disk.
 	"node/storage/archive": {"consensus/state", "scheduler", "node/value/preview", "node/internal/clock"},
 	// Sums of what runs have used.
-	"node/telemetry/costs": {"node/storage/archive", "node/api/client"},
+	"node/telemetry/costs": {"node/storage/archive", "node/apitype"},
 	// Values and calls on one line.
 	"node/value/preview": {"consensus/state"},
 	// Log lines on the disk of one node.
@@ -113,11 +119,11 @@ var may = map[string][]string{
 	// Logins with a provider.
 	"node/api/openid":   nil,
 	"node/api/webhook":  nil,
-	"node/value/render": {"node/api/client", "node/text/escape"},
+	"node/value/render": {"node/text/escape", "node/apitype"},
 	// Regular expressions that cannot take long.
 	"node/internal/regex": nil,
 	// Carries log lines to the journals of several nodes, and reads them all.
-	"node/telemetry/logs": {"consensus/state", "node/api/client", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/internal/dedupe"},
+	"node/telemetry/logs": {"consensus/state", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/internal/dedupe"},
 	// Copies, repair and garbage collection of blobs.
 	"node/storage/blob/maintenance": {"consensus/state", "scheduler", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/storage/s3"},
 	// Time, and pauses that end.
@@ -345,5 +351,22 @@ func TestNoInit(t *testing.T) {
 				t.Errorf("%s: init(): tables of contents are literal slices", s.at(f.Pos()))
 			}
 		}
+	}
+}
+
+// The engine lies below the HTTP layer, whatever the table allows. Only package node, which assembles
+// both, imports the server, and only the worker imports the client.
+func TestEngineDoesNotImportHTTPLayer(t *testing.T) {
+	t.Parallel()
+	for dir, allowed := range may {
+		if dir == "node" || dir == "node/api" || strings.HasPrefix(dir, "cmd/") {
+			continue
+		}
+		if slices.Contains(allowed, "node/api") || dir != "node/worker" && slices.Contains(allowed, "node/api/client") {
+			t.Errorf("%s imports the HTTP layer: use node/apitype instead", dir)
+		}
+	}
+	if len(may["node/apitype"]) > 0 {
+		t.Errorf("node/apitype must be a leaf, but imports %v", may["node/apitype"])
 	}
 }

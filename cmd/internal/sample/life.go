@@ -10,8 +10,8 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -142,22 +142,22 @@ func (m *mesh) register(by *scheduler.Principal) error {
 	modules := map[string]*scheduler.ModuleManifest{}
 	request := &scheduler.RegisterManifests{RequestID: m.id(), Workspace: m.workspace}
 	for _, f := range flows {
-		definition := apitype.Definition{Instruction: apitype.OrNil(f.doc)}
+		d := apitype.Definition{Instruction: apitype.OrNil(f.doc)}
 		for _, p := range f.parameters {
 			parameter := apitype.Parameter{Name: p.name, Annotation: apitype.OrNil(p.kind), Schema: schemas[p.kind]}
 			if f.cron != "" {
 				parameter.Default = apitype.OrNil(p.usual())
 			}
-			definition.Parameters = append(definition.Parameters, parameter)
+			d.Parameters = append(d.Parameters, parameter)
 		}
 		if f.cron != "" {
 			plan := map[string]any{"cron": f.cron}
 			if f.zone != "" {
 				plan["timezone"] = f.zone
 			}
-			definition.Schedule, _ = json.Marshal(plan) // texts alone
+			d.Schedule, _ = json.Marshal(plan) // texts alone
 		}
-		w, err := api.Registration(f.name, definition)
+		w, err := definition.Registration(f.name, d)
 		if err != nil {
 			return err
 		}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
@@ -29,7 +29,7 @@ func Declared(d pyexec.Discovery) (targets []state.DeclaredTarget) {
 
 func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
 	trigger := ""
-	if source, _ := api.ParseSource(t.Trigger); source != nil { // registrable tells of errors
+	if source, _ := definition.ParseSource(t.Trigger); source != nil { // registrable tells of errors
 		trigger = source.Digest()
 	}
 	return state.DeclaredTarget{Module: t.Module, Name: t.Name, Type: state.TargetType(t.Type),

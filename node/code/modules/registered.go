@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/panics"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -38,7 +38,7 @@ func Manifests(d pyexec.Discovery) map[string]map[string]apitype.Definition {
 			if t.Type != string(state.TypeWorkflow) || t.IsStub {
 				continue
 			}
-			of(t.Module)[t.Name] = definition(t)
+			of(t.Module)[t.Name] = newDefinition(t)
 		}
 	}
 	return out
@@ -60,7 +60,7 @@ func manifests(d pyexec.Discovery, before []scheduler.ModuleManifest) (out []sch
 	for _, name := range slices.Sorted(maps.Keys(modules)) {
 		m := scheduler.ModuleManifest{Module: name}
 		for _, flow := range slices.Sorted(maps.Keys(modules[name])) {
-			w, err := api.Registration(flow, modules[name][flow])
+			w, err := definition.Registration(flow, modules[name][flow])
 			if err != nil {
 				failed = append(failed, fmt.Errorf("%s/%s: %w", name, flow, err))
 				continue
@@ -94,12 +94,12 @@ func registrable(t pyexec.Target) error {
 			return fmt.Errorf("it has a schedule, so its parameter %s needs a default", p.Name)
 		}
 	}
-	_, err := api.Registration(t.Name, definition(t))
+	_, err := definition.Registration(t.Name, newDefinition(t))
 	return err
 }
 
-// definition is a workflow as the interface describes it.
-func definition(t pyexec.Target) apitype.Definition {
+// newDefinition is a workflow as the interface describes it.
+func newDefinition(t pyexec.Target) apitype.Definition {
 	w := apitype.Definition{Parameters: []apitype.Parameter{}, WaitFor: append([]int{}, t.WaitFor...), Delay: int64(t.Delay), Recurrent: t.Recurrent, Timeout: int64(t.Timeout),
 		Requires: map[string][]string{}, Memo: bytes.Equal(t.Memo, []byte("true")), Instruction: apitype.OrNil(t.Instruction), Share: t.Share, Durable: t.Durable, Lease: int64(t.Lease), Priority: t.Priority, Schedule: t.Schedule, Watch: t.Watch, Trigger: t.Trigger}
 	maps.Copy(w.Requires, t.Requires)
@@ -163,7 +163,7 @@ func registered(row *state.Workflow) scheduler.WorkflowDefinition {
 	if err := json.Unmarshal(row.Definition, &d); err != nil {
 		return scheduler.WorkflowDefinition{Name: row.Name, Definition: row.Definition, Options: row.Options}
 	}
-	w, err := api.Registration(row.Name, d)
+	w, err := definition.Registration(row.Name, d)
 	if err != nil { // its options were allowed once: it stays as it is, and the node that serves it says what is wrong
 		w.Options = row.Options
 	}

@@ -73,7 +73,11 @@ func (n *logNode) said() (texts []string) {
 func startLogs(t *testing.T) (*logNode, *Queue, func()) {
 	n := &logNode{batches: map[string]int{}}
 	c := &client.Client{Base: "http://node", HTTPClient: &http.Client{Transport: n}}
-	l := NewRemoteQueue(GatherLines, c.PostLogs, hclog.NewNullLogger())
+	rejected := func(err error) bool {
+		refused, ok := errors.AsType[*client.Error](err)
+		return ok && refused.Status < http.StatusInternalServerError
+	}
+	l := NewRemoteQueue(GatherLines, c.PostLogs, rejected, hclog.NewNullLogger())
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { l.Run(ctx); close(done) }()

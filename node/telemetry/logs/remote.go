@@ -3,11 +3,8 @@ package logs
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"net/http"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/hashicorp/go-hclog"
@@ -16,26 +13,26 @@ import (
 // post sends entries to a node's HTTP port; client.PostLogs and client.PostMetrics do.
 type post func(ctx context.Context, batch string, entries []json.RawMessage) error
 
-// NewRemoteQueue prepares the queue of a worker, which sends its entries to one node.
-func NewRemoteQueue(gather time.Duration, post post, logger hclog.Logger) *Queue {
+// NewRemoteQueue returns the queue of a worker, which sends its entries to one node. A batch is
+// dropped if rejected reports that its error is permanent.
+func NewRemoteQueue(gather time.Duration, post post, rejected func(error) bool, logger hclog.Logger) *Queue {
 	return newQueue(gather, func(ctx context.Context, id string, batch []journal.Line) bool {
-		return post.send(ctx, id, batch, logger)
+		return post.send(ctx, id, batch, rejected, logger)
 	}, logger)
 }
 
 // send repeats a batch until the node has taken it. The node recognises the repeat by the batch's id.
-func (post post) send(ctx context.Context, id string, batch []journal.Line, logger hclog.Logger) bool {
+func (post post) send(ctx context.Context, id string, batch []journal.Line, rejected func(error) bool, logger hclog.Logger) bool {
 	entries := make([]json.RawMessage, len(batch))
 	for i, line := range batch {
 		entries[i] = line.JSON
 	}
 	for try := 1; ; try++ {
 		err := post(ctx, id, entries)
-		var refused *client.Error
 		switch {
 		case err == nil:
 			return true
-		case errors.As(err, &refused) && (refused.Status == http.StatusBadRequest || refused.Status == http.StatusRequestEntityTooLarge):
+		case rejected(err):
 			logger.Error("log lines were lost: the node does not take them", "lines", len(batch), "error", err)
 			return true
 		case try == 1:

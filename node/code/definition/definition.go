@@ -1,4 +1,7 @@
-package api
+// Package definition validates the definitions of workflows, with their options, schedules and
+// triggers, and converts them to the form that the scheduler stores. Definitions come from HTTP
+// clients and from the modules that a node imports.
+package definition
 
 import (
 	"bytes"
@@ -8,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/value/schema"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -19,18 +23,21 @@ const (
 	maxInstruction = 5000
 )
 
-// Registration is a workflow as the scheduler registers it. Equal workflows give equal bytes.
+// Registration validates a definition and converts it for the scheduler. Equal definitions have
+// equal bytes.
 func Registration(name string, d apitype.Definition) (w scheduler.WorkflowDefinition, err error) {
-	d.Parameters, d.WaitFor, d.Requires = orEmpty(d.Parameters), orEmpty(d.WaitFor), tags(d.Requires)
-	text, err := encodeJSON(d)
-	if err != nil {
+	d.Parameters, d.WaitFor, d.Requires = apitype.OrEmpty(d.Parameters), apitype.OrEmpty(d.WaitFor), apitype.Tags(d.Requires)
+	var text bytes.Buffer
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false) // as in all documents
+	if err := encoder.Encode(d); err != nil {
 		return w, err
 	}
-	b := newBody(nil)
-	w = scheduler.WorkflowDefinition{Name: name, Definition: bytes.TrimSpace(text), Options: newOptions(b, d)}
+	b := fields.New()
+	w = scheduler.WorkflowDefinition{Name: name, Definition: bytes.TrimSpace(text.Bytes()), Options: newOptions(b, d)}
 	w.Options.Requires = checkTags(b, "requires", d.Requires)
-	if err := b.err(); err != nil {
-		return w, errors.New("no run could be started with its options: " + asError(err).Message)
+	if b.Err() != nil {
+		return w, errors.New("no run could be started with its options: " + b.Message())
 	}
 	if err := scheduler.CheckPriority(w.Options.Priority); err != nil {
 		return w, err
@@ -45,16 +52,16 @@ func Registration(name string, d apitype.Definition) (w scheduler.WorkflowDefini
 	return w, err
 }
 
-// givenDefinition is a definition as clients write it.
-type givenDefinition struct {
+// clientDefinition is a definition as clients send it.
+type clientDefinition struct {
 	apitype.Definition
-	Delay    *int64               `json:"delay"`
-	Requires map[string]tagValues `json:"requires"`
+	Delay    *int64                       `json:"delay"`
+	Requires map[string]apitype.TagValues `json:"requires"`
 }
 
-// readDefinition reads a definition that a client gives, and says in a sentence what is wrong with it.
+// readDefinition decodes and validates a definition from a client.
 func readDefinition(raw json.RawMessage) (d apitype.Definition, err error) {
-	var g givenDefinition
+	var g clientDefinition
 	if err := json.Unmarshal(raw, &g); err != nil || bytes.Equal(raw, []byte("null")) {
 		return d, errors.New("its definition is not an object with the fields of a workflow, of their kinds")
 	}
@@ -74,18 +81,18 @@ func readDefinition(raw json.RawMessage) (d apitype.Definition, err error) {
 	return d, errors.Join(checkDefinition(d), scheduler.CheckTags(d.Requires))
 }
 
-// checkDefinition says in a sentence what is wrond.
+// checkDefinition returns the first problem of a definition.
 func checkDefinition(d apitype.Definition) error {
 	switch {
 	case len(d.Parameters) > maxParameters:
 		return fmt.Errorf("it has %d parameters, more than the %d that are possible", len(d.Parameters), maxParameters)
 	case len(d.WaitFor) > maxWaitFor:
 		return fmt.Errorf("it waits for %d parameters, more than the %d that are possible", len(d.WaitFor), maxWaitFor)
-	case !isMillis(d.Delay) || !isMillis(d.Timeout):
+	case !fields.IsMillis(d.Delay) || !fields.IsMillis(d.Timeout):
 		return errors.New("delay and timeout are milliseconds, not negative")
 	case d.Instruction != nil && (len(*d.Instruction) > 4*maxInstruction || len([]rune(*d.Instruction)) > maxInstruction):
 		return fmt.Errorf("its instruction is longer than %d characters", maxInstruction)
-	case d.Cache != nil && (!validParams(d.Cache.Params) || d.Cache.MaxAge != nil && !isMillis(*d.Cache.MaxAge)):
+	case d.Cache != nil && (!validParams(d.Cache.Params) || d.Cache.MaxAge != nil && !fields.IsMillis(*d.Cache.MaxAge)):
 		return errors.New("cache needs params, true, false or a list of indexes, and maxAge in milliseconds if any")
 	case d.Defer != nil && !validParams(d.Defer.Params):
 		return errors.New("defer needs params, true, false or a list of indexes")
@@ -93,12 +100,12 @@ func checkDefinition(d apitype.Definition) error {
 	if l := d.Limits; l != nil && (l.Memory < 0 || l.CPU < 0 || l.Files < 0) {
 		return errors.New("limits are memory in bytes, cpu in seconds and files, not negative")
 	}
-	if r := d.Retries; r != nil && (r.Limit != nil && *r.Limit < 0 || !isMillis(r.BackoffMin) || !isMillis(r.BackoffMax)) {
+	if r := d.Retries; r != nil && (r.Limit != nil && *r.Limit < 0 || !fields.IsMillis(r.BackoffMin) || !fields.IsMillis(r.BackoffMax)) {
 		return errors.New("retries need a limit that is not negative, if any, and backoffs in milliseconds")
 	}
 	for _, p := range d.Parameters {
-		if !plainText.MatchString(p.Name) {
-			return fmt.Errorf("%s cannot name a parameter", quoted(p.Name))
+		if !fields.PlainText.MatchString(p.Name) {
+			return fmt.Errorf("%s cannot name a parameter", fields.Quote(p.Name))
 		}
 		if len(p.Schema) > 0 {
 			if err := schema.Check(string(p.Schema)); err != nil {

@@ -1,4 +1,4 @@
-package api
+package definition
 
 import (
 	"encoding/json"
@@ -7,14 +7,15 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
-// parseOptions reads how a run is to be made. What a submission leaves out is as the workflow is registered.
-func parseOptions(b *body) state.Options {
+// ParseOptions reads how a run is to be made. What a submission leaves out is as the workflow is registered.
+func ParseOptions(b *fields.Object) state.Options {
 	d := apitype.Definition{Retries: objectIn[apitype.Retries](b, "retries"), Defer: objectIn[apitype.Defer](b, "defer"), Cache: objectIn[apitype.Cache](b, "cache")}
 	for field, out := range map[string]any{"delay": &d.Delay, "timeout": &d.Timeout, "lease": &d.Lease, "memo": &d.Memo, "recurrent": &d.Recurrent,
 		"durable": &d.Durable, "priority": &d.Priority, "waitFor": &d.WaitFor} {
-		b.into(field, out)
+		b.Field(field, out)
 	}
 	o := newOptions(b, d)
 	o.Requires = parseTags(b, "requires")
@@ -22,18 +23,18 @@ func parseOptions(b *body) state.Options {
 }
 
 // objectIn decodes an object, nil if it is left out or wrong.
-func objectIn[T any](b *body, field string) *T {
+func objectIn[T any](b *fields.Object, field string) *T {
 	out := new(T)
-	if b.into(field, out); !b.has(field) || b.details[field] != "" {
+	if b.Field(field, out); !b.Has(field) || b.Failed(field) {
 		return nil
 	}
 	return out
 }
 
 // newOptions gives the options in a definition, without its tags, as the scheduler reads them. It notes in b what is wrong with them.
-func newOptions(b *body, d apitype.Definition) state.Options {
+func newOptions(b *fields.Object, d apitype.Definition) state.Options {
 	return state.Options{
-		Delay: b.checkMillis("delay", d.Delay), Timeout: b.checkMillis("timeout", d.Timeout), Lease: b.checkMillis("lease", d.Lease),
+		Delay: b.CheckMillis("delay", d.Delay), Timeout: b.CheckMillis("timeout", d.Timeout), Lease: b.CheckMillis("lease", d.Lease),
 		Retries: newRetryOptions(b, d.Retries), Defer: newDeferOptions(b, d.Defer), Cache: newCacheOptions(b, d.Cache),
 		Memo: d.Memo, Recurrent: d.Recurrent, Durable: d.Durable, Priority: d.Priority, WaitFor: checkWaitFor(b, d.WaitFor),
 	}
@@ -42,36 +43,36 @@ func newOptions(b *body, d apitype.Definition) state.Options {
 // maxRetries bounds the limit of retries.
 const maxRetries = 1_000_000_000
 
-func newRetryOptions(b *body, r *apitype.Retries) *state.Retries {
+func newRetryOptions(b *fields.Object, r *apitype.Retries) *state.Retries {
 	if r == nil {
 		return nil
 	}
 	if r.Limit != nil && (*r.Limit < 0 || *r.Limit > maxRetries) {
-		b.takes("retries.limit", fmt.Sprintf("0 to %d", maxRetries))
+		b.Invalid("retries.limit", fmt.Sprintf("0 to %d", maxRetries))
 	}
-	return &state.Retries{Limit: r.Limit, BackoffMin: b.checkMillis("retries.backoffMin", r.BackoffMin), BackoffMax: b.checkMillis("retries.backoffMax", r.BackoffMax)}
+	return &state.Retries{Limit: r.Limit, BackoffMin: b.CheckMillis("retries.backoffMin", r.BackoffMin), BackoffMax: b.CheckMillis("retries.backoffMax", r.BackoffMax)}
 }
 
 // newDeferOptions say by which arguments later submissions take the place of this one, if at all.
-func newDeferOptions(b *body, d *apitype.Defer) *state.Params {
+func newDeferOptions(b *fields.Object, d *apitype.Defer) *state.Params {
 	if d == nil || string(d.Params) == "false" {
 		return nil
 	}
 	return parseParams(b, "defer.params", d.Params)
 }
 
-func newCacheOptions(b *body, c *apitype.Cache) *state.Cache {
+func newCacheOptions(b *fields.Object, c *apitype.Cache) *state.Cache {
 	if c == nil || string(c.Params) == "false" {
 		return nil
 	}
 	p := parseParams(b, "cache.params", c.Params)
 	if c.MaxAge != nil {
-		b.checkMillis("cache.maxAge", *c.MaxAge)
+		b.CheckMillis("cache.maxAge", *c.MaxAge)
 	}
 	out := &state.Cache{All: p.All, Params: p.Indexes, MaxAge: c.MaxAge}
 	for field, text := range map[string]*string{"cache.namespace": c.Namespace, "cache.version": c.Version} {
 		if text != nil && len(*text) > 200 {
-			b.takes(field, "at most 200 bytes")
+			b.Invalid(field, "at most 200 bytes")
 		}
 	}
 	if c.Namespace != nil {
@@ -84,22 +85,22 @@ func newCacheOptions(b *body, c *apitype.Cache) *state.Cache {
 }
 
 // parseParams reads true or a list of indexes of arguments.
-func parseParams(b *body, field string, raw json.RawMessage) *state.Params {
+func parseParams(b *fields.Object, field string, raw json.RawMessage) *state.Params {
 	p := &state.Params{}
 	if json.Unmarshal(raw, &p.All) == nil && p.All {
 		return p
 	}
 	if json.Unmarshal(raw, &p.Indexes) != nil || p.Indexes == nil || len(p.Indexes) > 20 ||
 		slices.ContainsFunc(p.Indexes, func(i int) bool { return i < 0 || i >= 100 }) {
-		b.takes(field, "true, or the places of arguments, counted from 0")
+		b.Invalid(field, "true, or the places of arguments, counted from 0")
 	}
 	return p
 }
 
 // checkWaitFor gives the indexes of the arguments whose handles must be final before the start.
-func checkWaitFor(b *body, indexes []int) []int {
+func checkWaitFor(b *fields.Object, indexes []int) []int {
 	if len(indexes) > maxWaitFor || slices.ContainsFunc(indexes, func(i int) bool { return i < 0 || i >= 100 }) {
-		b.takes("waitFor", "the places of arguments, counted from 0")
+		b.Invalid("waitFor", "the places of arguments, counted from 0")
 	}
 	return indexes
 }

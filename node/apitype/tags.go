@@ -1,0 +1,31 @@
+package apitype
+
+import (
+	"encoding/json"
+	"fmt"
+)
+
+// TagValues are the values of one tag.
+type TagValues []string
+
+// UnmarshalJSON accepts a string, a boolean or a list of strings.
+func (v *TagValues) UnmarshalJSON(data []byte) error {
+	var one any
+	if err := json.Unmarshal(data, &one); err != nil {
+		return err
+	}
+	switch one := one.(type) {
+	case string:
+		*v = []string{one}
+		return nil
+	case bool:
+		*v = []string{fmt.Sprint(one)}
+		return nil
+	}
+	var list []string
+	if json.Unmarshal(data, &list) != nil || list == nil {
+		return fmt.Errorf("the values of a tag are a text, true, false or a list of texts, not %.100s", data)
+	}
+	*v = list
+	return nil
+}

@@ -1,0 +1,47 @@
+package definition
+
+import (
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// ParseManifests reads module -> name -> definition.
+func ParseManifests(b *fields.Object, field string) (out []scheduler.ModuleManifest) {
+	if !b.Has(field) {
+		b.Missing(field)
+		return nil
+	}
+	var given map[string]map[string]json.RawMessage
+	b.Field(field, &given)
+	refuse := func(what string, err error) []scheduler.ModuleManifest {
+		b.Reject(field, "invalid", what+": "+err.Error())
+		return nil
+	}
+	for _, module := range slices.Sorted(maps.Keys(given)) {
+		if len(module) > fields.MaxName || !fields.ModuleName.MatchString(module) {
+			return refuse("module "+fields.Quote(module), errors.New("a module is called as in an import statement"))
+		}
+		m := scheduler.ModuleManifest{Module: module}
+		for _, name := range slices.Sorted(maps.Keys(given[module])) {
+			if len(name) > fields.MaxName || !fields.TargetName.MatchString(name) {
+				return refuse("workflow "+fields.Quote(name), errors.New("a workflow is called as a function"))
+			}
+			d, err := readDefinition(given[module][name])
+			if err != nil {
+				return refuse("workflow "+fields.Quote(module+"/"+name), err)
+			}
+			w, err := Registration(name, d)
+			if err != nil {
+				return refuse("workflow "+fields.Quote(module+"/"+name), err)
+			}
+			m.Workflows = append(m.Workflows, w)
+		}
+		out = append(out, m)
+	}
+	return out
+}

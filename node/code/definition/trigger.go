@@ -1,0 +1,53 @@
+package definition
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/coflux-mesh/coflux/node/storage/filescan"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// maxWatched is how many patterns or workflows a trigger may name.
+const maxWatched = 100
+
+// ParseSource reads the trigger in the definition of a workflow, nil for none, and says in a sentence what is wrong with it.
+func ParseSource(text json.RawMessage) (*state.Source, error) {
+	if len(text) == 0 || string(text) == "null" {
+		return nil, nil
+	}
+	var given apitype.Source
+	if json.Unmarshal(text, &given) != nil || !slices.Contains([]string{state.SourceFiles, state.SourceFunction, state.SourceFinished}, given.Kind) {
+		return nil, errors.New("its trigger is not an object of the kind files, function or finished")
+	}
+	s := state.Source(given)
+	switch {
+	case len(s.Name) > fields.MaxName:
+		return nil, fmt.Errorf("the name of its trigger has more than %d bytes", fields.MaxName)
+	case len(s.What) == 0 || len(s.What) > maxWatched || len(s.Exclude) > maxWatched ||
+		slices.ContainsFunc(slices.Concat(s.What, s.Exclude), func(w string) bool { return len(w) > 1024 }):
+		return nil, fmt.Errorf("its trigger names from 1 to %d patterns or workflows, of at most 1024 bytes", maxWatched)
+	case !fields.IsMillis(s.Every) || !fields.IsMillis(s.Timeout) || !fields.IsMillis(s.Rest) || s.Every < 1000 && s.Kind != state.SourceFinished || s.Batch < state.BatchAll:
+		return nil, errors.New("its trigger looks at most once a second, and has no negative numbers")
+	}
+	for _, what := range s.What {
+		if _, err := filescan.Parse(what); err != nil && s.Kind == state.SourceFiles {
+			return nil, fmt.Errorf("its trigger: %w", err)
+		}
+	}
+	if _, err := filescan.ParseExclusions(s.Exclude); err != nil {
+		return nil, fmt.Errorf("its trigger: %w", err)
+	}
+	if err := scheduler.CheckExpect(&s); err != nil {
+		return nil, fmt.Errorf("expect= of its trigger: %w", err)
+	}
+	if s.Node != "" {
+		s.Requires = map[string][]string{"node": {scheduler.NodeTag(s.Node)}}
+	}
+	return &s, scheduler.CheckTags(s.Requires)
+}

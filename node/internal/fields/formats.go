@@ -1,0 +1,94 @@
+package fields
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/oklog/ulid/v2"
+)
+
+// MaxName is the maximum length of names and ids, in bytes.
+const MaxName = 100
+
+// Format is a pattern for strings, with a description for error messages.
+type Format struct {
+	*regexp.Regexp
+	description string
+}
+
+func newFormat(pattern, description string) Format {
+	return Format{regexp.MustCompile(pattern), description}
+}
+
+// The formats of strings in requests. PlainText is for keys and names, and has at most 200
+// characters. LongText has any number.
+var (
+	PlainText      = newFormat(`^[^\x00-\x1f\x7f]{1,200}$`, "a text without line breaks and other control characters")
+	LongText       = newFormat(`^[^\x00-\x1f\x7f]+$`, PlainText.description)
+	ModuleName     = newFormat(`^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*$`, "the name of a module, as in an import statement")
+	TargetName     = newFormat(`^[A-Za-z_][A-Za-z0-9_-]*$`, "a name of letters, digits, _ and -")
+	WorkflowName   = newFormat(`^[^/\s]+/[^/\s]+$`, "a workflow as module/name")
+	DeploymentName = newFormat(`^[A-Za-z0-9._-]+$`, "a name of letters, digits, dots, _ and -")
+	WorkerID       = newFormat(`^worker-[a-z0-9]+$`, "the id of a worker")
+	HeaderValue    = newFormat(`^[!-~]([ -~]*[!-~])?$`, "letters, digits and signs of ASCII, without spaces at the ends")
+)
+
+// RequiredString is like String, but the field must be present. false counts as absent.
+func (o *Object) RequiredString(field string, format Format, maxBytes int) string {
+	if !o.Has(field) || string(o.raw[field]) == "false" {
+		o.Missing(field)
+		return ""
+	}
+	return o.String(field, format, maxBytes)
+}
+
+// String decodes and validates an optional string.
+func (o *Object) String(field string, format Format, maxBytes int) (s string) {
+	if !o.Has(field) {
+		return ""
+	}
+	o.Field(field, &s)
+	if !o.Failed(field) && (len(s) > maxBytes || !format.MatchString(s)) {
+		o.Invalid(field, fmt.Sprintf("%s, of 1 to %d bytes", format.description, maxBytes))
+	}
+	return s
+}
+
+// RequestID returns the client's id of the request, or "" if it sent none.
+func (o *Object) RequestID() (id string) {
+	o.Field("requestId", &id)
+	if _, err := ulid.ParseStrict(id); o.Has("requestId") && err != nil {
+		o.Invalid("requestId", "a ULID, such as "+ulid.Make().String()+"; make one for each change, and send the change again with the same one")
+	}
+	return id
+}
+
+// maxMillis is the longest delay or timeout: a hundred years.
+const maxMillis = 100 * 365 * 24 * 3600 * 1000
+
+// IsMillis reports whether n is a valid duration or time in milliseconds.
+func IsMillis(n int64) bool { return n >= 0 && n <= maxMillis }
+
+// Millis decodes and validates an optional number of milliseconds.
+func (o *Object) Millis(field string) (ms int64) {
+	o.Field(field, &ms)
+	return o.CheckMillis(field, ms)
+}
+
+// CheckMillis returns ms, and records a problem with the field if it is out of range.
+func (o *Object) CheckMillis(field string, ms int64) int64 {
+	if !IsMillis(ms) {
+		o.Invalid(field, "milliseconds, from 0 to a hundred years")
+	}
+	return ms
+}
+
+// Quote quotes a string from a request for an error message, and truncates it if it is long.
+func Quote(text string) string {
+	if len(text) > 100 {
+		text = strings.ToValidUTF8(text[:100], "") + "..."
+	}
+	return strconv.Quote(text)
+}

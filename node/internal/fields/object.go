@@ -1,0 +1,123 @@
+// Package fields decodes a JSON object field by field and collects what is wrong with each field,
+// so that one refusal can name all of them.
+package fields
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
+
+// Object is a JSON object and the problems that were found in its fields.
+type Object struct {
+	raw      map[string]json.RawMessage
+	codes    map[string]string // by field, for programs
+	messages map[string]string // by field, for people
+}
+
+// New returns an empty object, which only collects problems.
+func New() *Object {
+	return &Object{codes: map[string]string{}, messages: map[string]string{}}
+}
+
+// Parse splits a JSON object into its fields.
+func Parse(data []byte) (*Object, error) {
+	o := New()
+	if err := json.Unmarshal(data, &o.raw); err != nil || o.raw == nil {
+		return nil, &apitype.Error{Code: apitype.CodeBadRequest, Message: "the body is not a JSON object", Details: "invalid_json"}
+	}
+	return o, nil
+}
+
+// Names returns the names of all fields, including those that are null.
+func (o *Object) Names() iter.Seq[string] { return maps.Keys(o.raw) }
+
+// Raw returns the JSON text of a field, or nil if it is absent.
+func (o *Object) Raw(field string) json.RawMessage { return o.raw[field] }
+
+// Has reports whether a field is present and not null.
+func (o *Object) Has(field string) bool {
+	raw, ok := o.raw[field]
+	return ok && string(raw) != "null"
+}
+
+// Reject records a problem with a field. It replaces an earlier one.
+func (o *Object) Reject(field, code, message string) {
+	o.codes[field], o.messages[field] = code, message
+}
+
+// Missing records that a required field is absent.
+func (o *Object) Missing(field string) { o.Reject(field, "required", field+" is missing") }
+
+// Invalid records that a field has an invalid value. want describes the valid ones.
+func (o *Object) Invalid(field, want string) { o.Reject(field, "invalid", field+" takes "+want) }
+
+// Failed reports whether a problem was recorded for a field.
+func (o *Object) Failed(field string) bool { return o.codes[field] != "" }
+
+// Field decodes a field into out. An absent or null field leaves out unchanged.
+func (o *Object) Field(field string, out any) {
+	if !o.Has(field) {
+		return
+	}
+	err := json.Unmarshal(o.raw[field], out)
+	var mismatch *json.UnmarshalTypeError
+	switch {
+	case errors.As(err, &mismatch):
+		o.Invalid(field, describeType(mismatch.Type))
+		if mismatch.Field != "" {
+			o.messages[field] = field + ": " + mismatch.Field + " takes " + describeType(mismatch.Type)
+		}
+	case err != nil:
+		o.Reject(field, "invalid", field+": "+err.Error())
+	}
+}
+
+// describeType names the JSON values that decode into t.
+func describeType(t reflect.Type) string {
+	switch t.Kind() {
+	case reflect.Pointer:
+		return describeType(t.Elem())
+	case reflect.Bool:
+		return "true or false"
+	case reflect.String:
+		return "a text"
+	case reflect.Float64:
+		return "a number"
+	case reflect.Slice:
+		return "a list"
+	case reflect.Map, reflect.Struct:
+		return "an object"
+	}
+	return "a whole number"
+}
+
+// maxMessages is how many problems the message of a refusal describes.
+const maxMessages = 5
+
+// Err returns a bad_request refusal with all recorded problems, or nil if there are none.
+func (o *Object) Err() error {
+	if len(o.codes) == 0 {
+		return nil
+	}
+	return &apitype.Error{Code: apitype.CodeBadRequest, Message: o.Message(), Details: o.codes}
+}
+
+// Message describes the recorded problems, or returns "" if there are none.
+func (o *Object) Message() string {
+	var messages []string
+	for _, field := range slices.Sorted(maps.Keys(o.messages)) {
+		messages = append(messages, o.messages[field])
+	}
+	if more := len(messages) - maxMessages; more > 0 {
+		messages = append(messages[:maxMessages], fmt.Sprintf("and %d more, which the details name", more))
+	}
+	return strings.Join(messages, "; ")
+}
