@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/audit"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -27,7 +28,7 @@ var audited = map[string]bool{"GET /api/worker": true, "GET /api/backup": true, 
 
 // denials are the codes of refusals that are noted for all requests: the client was not entitled to ask.
 var denials = map[string]bool{
-	scheduler.CodeUnauthorized: true, scheduler.CodeForbidden: true, CodeMisdirected: true, CodeForbiddenOrigin: true,
+	scheduler.CodeUnauthorized: true, scheduler.CodeForbidden: true, apitype.CodeMisdirected: true, apitype.CodeForbiddenOrigin: true,
 }
 
 // subjects are the fields of bodies that say what a request is about.
@@ -117,16 +118,16 @@ func (n *note) refused(code string) {
 
 // about notes a subject.
 func (n *note) about(name, value string) {
-	if n != nil && value != "" && plainText.MatchString(value) {
+	if n != nil && value != "" && fields.PlainText.MatchString(value) {
 		n.About[name] = value
 	}
 }
 
 // read notes what a body says it is about.
-func (n *note) read(b *body) {
+func (n *note) read(b *fields.Object) {
 	for _, name := range subjects {
 		var text string
-		if n != nil && b.has(name) && json.Unmarshal(b.fields[name], &text) == nil {
+		if n != nil && b.Has(name) && json.Unmarshal(b.Raw(name), &text) == nil {
 			n.about(name, text)
 		}
 	}
@@ -153,9 +154,9 @@ func (s *Server) auditLog(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	entries, missing := s.Nodes.AuditLog(r.Context(), audit.Query{Since: since, Who: r.URL.Query().Get("who"), Limit: int(limit)})
-	doc := client.Audit{Entries: []client.AuditEntry{}, Missing: append([]string{}, missing...)}
+	doc := apitype.Audit{Entries: []apitype.AuditEntry{}, Missing: append([]string{}, missing...)}
 	for _, e := range entries {
-		doc.Entries = append(doc.Entries, client.AuditEntry(e))
+		doc.Entries = append(doc.Entries, apitype.AuditEntry(e))
 	}
 	writeJSON(w, http.StatusOK, doc)
 	return nil

@@ -7,7 +7,8 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -19,20 +20,20 @@ type eachBody struct {
 }
 
 // bindEach reads the values of a backfill, and checks that the workflow takes each of them. The first one stays among the arguments.
-func (s *Server) bindEach(ctx context.Context, b *body, q *scheduler.PutSchedule, sub *submission) error {
+func (s *Server) bindEach(ctx context.Context, b *fields.Object, q *scheduler.PutSchedule, sub *submission) error {
 	var in eachBody
-	if b.into("each", &in); len(b.details) > 0 || len(in.Values) == 0 || len(in.Values) > scheduler.MaxEach {
+	if b.Field("each", &in); b.Err() != nil || len(in.Values) == 0 || len(in.Values) > scheduler.MaxEach {
 		return invalid("each", "invalid", "each has an argument, 1 to 1000 values, and atMost")
 	}
 	reading, err := s.State.Read(ctx, false)
 	if err != nil {
 		return err
 	}
-	var f client.Definition
+	var f apitype.Definition
 	if row := reading.View.Workflow(q.Workspace, q.Plan.Module, q.Plan.Target); row == nil || json.Unmarshal(row.Definition, &f) != nil {
 		return s.noWorkflow(reading.View, q.Workspace, q.Plan.Module, q.Plan.Target)
 	}
-	each := &state.Each{Name: in.Argument, AtMost: in.AtMost, Index: slices.IndexFunc(f.Parameters, func(p client.Parameter) bool { return p.Name == in.Argument })}
+	each := &state.Each{Name: in.Argument, AtMost: in.AtMost, Index: slices.IndexFunc(f.Parameters, func(p apitype.Parameter) bool { return p.Name == in.Argument })}
 	for _, value := range slices.Backward(in.Values) {
 		value = bytes.TrimSpace(value)
 		if value[0] == '{' || value[0] == '[' {

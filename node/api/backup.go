@@ -3,24 +3,18 @@ package api
 import (
 	"net/http"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
-// BackupQuery says what a backup may leave out.
-type BackupQuery struct {
-	// Base is the id of an earlier backup, BaseName what its file is called.
-	Base, BaseName string
-	// Without is the key of a blob that lists the keys of blobs that Base has, 32 bytes each; "" = nothing is left out.
-	Without string
-}
-
 func (s *Server) backup(w http.ResponseWriter, r *http.Request) error {
 	values := r.URL.Query()
-	q := BackupQuery{Base: values.Get("base"), BaseName: values.Get("baseName"), Without: values.Get("without")}
+	q := apitype.BackupQuery{Base: values.Get("base"), BaseName: values.Get("baseName"), Without: values.Get("without")}
 	if q.Without != "" && blob.CheckKey(q.Without) != nil {
 		return invalid("without", "invalid", "parameter without is the key of a blob")
 	}
-	if (q.Base == "") != (q.Without == "") || len(q.Base) > maxName || len(q.BaseName) > maxName {
+	if (q.Base == "") != (q.Without == "") || len(q.Base) > fields.MaxName || len(q.BaseName) > fields.MaxName {
 		return invalid("base", "invalid", "parameters base and without come together: the id of a backup, and what it has")
 	}
 	begun := &begunWriter{ResponseWriter: w, control: http.NewResponseController(w)}

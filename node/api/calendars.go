@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/coflux-mesh/coflux/scheduler/holidays"
 )
@@ -29,7 +30,7 @@ func (s *Server) calendars(w http.ResponseWriter, r *http.Request) error {
 	if year != 0 {
 		from = time.Date(int(year), time.January, 1, 0, 0, 0, 0, time.UTC)
 	}
-	doc := map[string]client.Calendar{}
+	doc := map[string]apitype.Calendar{}
 	for c := range reading.View.Calendars() {
 		doc[c.Name] = newCalendarDoc(c, from)
 	}
@@ -38,8 +39,8 @@ func (s *Server) calendars(w http.ResponseWriter, r *http.Request) error {
 }
 
 // newCalendarDoc describes a calendar with the days of the year that begins at from.
-func newCalendarDoc(c *state.Calendar, from time.Time) client.Calendar {
-	doc := client.Calendar{Country: c.Country, Weekend: []string{}, Files: []string{}, Days: []client.CalendarDay{}, ChangedAt: c.At, ChangedBy: c.By}
+func newCalendarDoc(c *state.Calendar, from time.Time) apitype.Calendar {
+	doc := apitype.Calendar{Country: c.Country, Weekend: []string{}, Files: []string{}, Days: []apitype.CalendarDay{}, ChangedAt: c.At, ChangedBy: c.By}
 	for _, i := range c.Imports {
 		doc.Files = append(doc.Files, i.File)
 	}
@@ -58,7 +59,7 @@ func newCalendarDoc(c *state.Calendar, from time.Time) client.Calendar {
 	}
 	for day := from; day.Before(from.AddDate(1, 0, 0)); day = day.AddDate(0, 0, 1) {
 		if found, special := days.Day(day); special {
-			doc.Days = append(doc.Days, client.CalendarDay{Date: day.Format(time.DateOnly), Name: found.Name, Working: found.Working, From: found.From})
+			doc.Days = append(doc.Days, apitype.CalendarDay{Date: day.Format(time.DateOnly), Name: found.Name, Working: found.Working, From: found.From})
 		}
 	}
 	return doc
@@ -69,30 +70,30 @@ func (s *Server) setCalendar(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.SetCalendar{RequestID: b.requestID(), Name: b.required("name", plainText, maxName)}
+	q := &scheduler.SetCalendar{RequestID: b.RequestID(), Name: b.RequiredString("name", fields.PlainText, fields.MaxName)}
 	var weekend []string
-	var days []client.CalendarDay
-	var file *client.CalendarImport
-	b.into("country", &q.Country)
-	b.into("weekend", &weekend)
-	b.into("forget", &q.Forget)
-	b.into("days", &days)
-	b.into("import", &file)
+	var days []apitype.CalendarDay
+	var file *apitype.CalendarImport
+	b.Field("country", &q.Country)
+	b.Field("weekend", &weekend)
+	b.Field("forget", &q.Forget)
+	b.Field("days", &days)
+	b.Field("import", &file)
 	for _, name := range weekend {
 		day := slices.IndexFunc(weekdays, func(short string) bool { return strings.HasPrefix(strings.ToLower(name), short) })
 		if day < 0 {
-			b.takes("weekend", "days of the week, from mon to sun")
+			b.Invalid("weekend", "days of the week, from mon to sun")
 		}
 		q.Weekend = append(q.Weekend, day)
 	}
-	q.NoWeekend, q.Days = b.has("weekend") && len(weekend) == 0, calendarDays(days)
+	q.NoWeekend, q.Days = b.Has("weekend") && len(weekend) == 0, calendarDays(days)
 	if file != nil {
 		q.Import = &state.CalendarImport{File: file.File, Days: calendarDays(file.Days), Until: file.Until}
 	}
 	return s.changeCalendar(w, r, b, q, &q.RequestID)
 }
 
-func calendarDays(given []client.CalendarDay) (days []state.CalendarDay) {
+func calendarDays(given []apitype.CalendarDay) (days []state.CalendarDay) {
 	for _, day := range given {
 		days = append(days, state.CalendarDay{Date: day.Date, Name: day.Name, Working: day.Working})
 	}
@@ -104,12 +105,12 @@ func (s *Server) deleteCalendar(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	q := &scheduler.DeleteCalendar{RequestID: b.requestID(), Name: b.required("name", plainText, maxName)}
+	q := &scheduler.DeleteCalendar{RequestID: b.RequestID(), Name: b.RequiredString("name", fields.PlainText, fields.MaxName)}
 	return s.changeCalendar(w, r, b, q, &q.RequestID)
 }
 
-func (s *Server) changeCalendar(w http.ResponseWriter, r *http.Request, b *body, q scheduler.Request, id *string) error {
-	if err := b.err(); err != nil {
+func (s *Server) changeCalendar(w http.ResponseWriter, r *http.Request, b *fields.Object, q scheduler.Request, id *string) error {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if _, err := s.decideOnce(w, r, q, id); err != nil {

@@ -5,7 +5,8 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -15,9 +16,9 @@ func (s *Server) drainNode(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	request := &scheduler.DrainNode{Node: b.required("node", plainText, maxName)}
-	b.into("back", &request.Back)
-	if err := b.err(); err != nil {
+	request := &scheduler.DrainNode{Node: b.RequiredString("node", fields.PlainText, fields.MaxName)}
+	b.Field("back", &request.Back)
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if _, err := s.decideFor(w, r, request); err != nil {
@@ -31,11 +32,11 @@ func (s *Server) drainNode(w http.ResponseWriter, r *http.Request) error {
 const namedRuns = 5
 
 // Drains describes what is drained, by name.
-func Drains(v *state.View) map[string]client.Drain {
-	all, why := map[string]client.Drain{}, scheduler.NewWhy(v)
+func Drains(v *state.View) map[string]apitype.Drain {
+	all, why := map[string]apitype.Drain{}, scheduler.NewWhy(v)
 	for row := range v.Drains() {
 		busy := why.Busy(row.Name)
-		d := client.Drain{At: row.At, By: row.By, Busy: len(busy)}
+		d := apitype.Drain{At: row.At, By: row.By, Busy: len(busy)}
 		for _, e := range busy {
 			if len(d.Runs) < namedRuns && !slices.Contains(d.Runs, e.Run) {
 				d.Runs = append(d.Runs, e.Run)

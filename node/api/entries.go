@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -57,7 +59,7 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query
 	defer cancel()
 	page, err := from.Query(ctx, q)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return &Error{Code: CodeTimeout, Message: fmt.Sprintf("the search took longer than %s, so the node gave it up", searchTime),
+		return &apitype.Error{Code: apitype.CodeTimeout, Message: fmt.Sprintf("the search took longer than %s, so the node gave it up", searchTime),
 			Hint: "search for less: one execution, a higher level, a later start, or a simpler pattern"}
 	}
 	if err != nil {
@@ -154,15 +156,15 @@ func waitSignal(ctx context.Context, signal <-chan struct{}) {
 const maxOrigin = 64
 
 func notKept(err error) error {
-	return &Error{Code: scheduler.CodeUnavailable, Message: "the entries cannot be kept now: " + err.Error(), Hint: "send them again"}
+	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the entries cannot be kept now: " + err.Error(), Hint: "send them again"}
 }
 
 // checkEntries refuses entries of what is no execution of a run of the caller's project, and fills in what was left out.
-func (s *Server) checkEntries(r *http.Request, b *body, field string, entries []journal.Entry) error {
+func (s *Server) checkEntries(r *http.Request, b *fields.Object, field string, entries []journal.Entry) error {
 	runs := map[string]bool{} // that were looked at
 	for i, e := range entries {
 		if id, ok := state.ParseExecutionID(e.ExecutionID); !ok || id.Run != e.RunID {
-			b.takes(fmt.Sprintf("%s.%d.executionId", field, i), "the id of an execution of the run, as RUN:STEP:ATTEMPT")
+			b.Invalid(fmt.Sprintf("%s.%d.executionId", field, i), "the id of an execution of the run, as RUN:STEP:ATTEMPT")
 			break
 		}
 		if e.Origin == "" {
@@ -173,7 +175,7 @@ func (s *Server) checkEntries(r *http.Request, b *body, field string, entries []
 		}
 		if len(e.Origin) > maxOrigin {
 			name := fmt.Sprintf("%s.%d.origin", field, i)
-			b.wrong(name, "too_long", fmt.Sprintf("%s is longer than %d bytes", name, maxOrigin))
+			b.Reject(name, "too_long", fmt.Sprintf("%s is longer than %d bytes", name, maxOrigin))
 			break
 		}
 		if runs[e.RunID] {
@@ -186,7 +188,7 @@ func (s *Server) checkEntries(r *http.Request, b *body, field string, entries []
 			return notFound("run", e.RunID)
 		}
 	}
-	return b.err()
+	return b.Err()
 }
 
 // visible are the workspaces of which entries may be shown, among those that are asked for; none stands for all. Steps of a run may have

@@ -4,7 +4,8 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -23,12 +24,12 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func newHistoryDoc(v *state.View, sees scope) *client.History {
-	keep := func(workspace string) client.Keep {
-		return client.Keep{KeepMs: v.ScopedSetting(state.SettingKeepAge, workspace, "", archive.DefaultKeepAge), KeepRuns: v.ScopedSetting(state.SettingKeepRuns, workspace, "", archive.DefaultKeepRuns),
+func newHistoryDoc(v *state.View, sees scope) *apitype.History {
+	keep := func(workspace string) apitype.Keep {
+		return apitype.Keep{KeepMs: v.ScopedSetting(state.SettingKeepAge, workspace, "", archive.DefaultKeepAge), KeepRuns: v.ScopedSetting(state.SettingKeepRuns, workspace, "", archive.DefaultKeepRuns),
 			KeepBytes: v.ScopedSetting(state.SettingKeepBytes, workspace, "", archive.DefaultKeepBytes)}
 	}
-	doc := &client.History{ArchiveAfterMs: v.Setting(state.SettingArchiveAfter, 0), Keep: keep(""), Workspaces: map[string]*client.WorkspaceRecord{}}
+	doc := &apitype.History{ArchiveAfterMs: v.Setting(state.SettingArchiveAfter, 0), Keep: keep(""), Workspaces: map[string]*apitype.WorkspaceRecord{}}
 	for range v.OldestKept() {
 		doc.Values++
 	}
@@ -36,7 +37,7 @@ func newHistoryDoc(v *state.View, sees scope) *client.History {
 		if !sees.by.Sees(w.Project, w.Name) {
 			continue
 		}
-		rec := &client.WorkspaceRecord{Name: w.Name, Keep: keep(w.ID), Workflows: map[string]*client.WorkflowKeep{}}
+		rec := &apitype.WorkspaceRecord{Name: w.Name, Keep: keep(w.ID), Workflows: map[string]*apitype.WorkflowKeep{}}
 		for p := range v.PacksOf(w.ID) {
 			rec.Removed += len(p.Gone())
 			if p.Runs == "" {
@@ -52,7 +53,7 @@ func newHistoryDoc(v *state.View, sees scope) *client.History {
 			for set := range v.SettingsOf(prefix) {
 				workflow := set.Name[len(prefix):]
 				if rec.Workflows[workflow] == nil {
-					rec.Workflows[workflow] = &client.WorkflowKeep{}
+					rec.Workflows[workflow] = &apitype.WorkflowKeep{}
 				}
 				if value := set.Value; name == state.SettingKeepAge {
 					rec.Workflows[workflow].KeepMs = &value
@@ -81,33 +82,33 @@ func (s *Server) setHistory(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	var workspace, workflow string
-	if b.has("workspaceId") {
-		workspace = b.required("workspaceId", plainText, maxName)
+	if b.Has("workspaceId") {
+		workspace = b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
 	}
-	if b.has("workflow") {
-		if workflow = b.required("workflow", plainText, 2*maxName); workspace == "" {
-			b.missing("workspaceId")
+	if b.Has("workflow") {
+		if workflow = b.RequiredString("workflow", fields.PlainText, 2*fields.MaxName); workspace == "" {
+			b.Missing("workspaceId")
 		}
 	}
 	var puts []*scheduler.PutSetting
 	for _, f := range historyFields {
-		if !b.has(f.field) {
+		if !b.Has(f.field) {
 			continue
 		}
 		put := &scheduler.PutSetting{Name: f.setting}
-		b.into(f.field, &put.Value)
+		b.Field(f.field, &put.Value)
 		switch {
 		case f.setting == state.SettingKeepBytes && workflow != "":
-			b.wrong(f.field, "not_scoped", f.field+" holds for a whole workspace, not for one workflow")
+			b.Reject(f.field, "not_scoped", f.field+" holds for a whole workspace, not for one workflow")
 		case f.setting != state.SettingArchiveAfter && workspace != "":
 			put.Name = state.Scoped(f.setting, workspace, workflow)
 		}
 		puts = append(puts, put)
 	}
 	if len(puts) == 0 {
-		b.wrong("archiveAfterMs", "required", "nothing to change: give archiveAfterMs, keepMs, keepRuns or keepBytes")
+		b.Reject("archiveAfterMs", "required", "nothing to change: give archiveAfterMs, keepMs, keepRuns or keepBytes")
 	}
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	if workspace != "" {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -23,12 +23,12 @@ func (s *Server) createJoinToken(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	uses, seconds := JoinUses, int64(JoinFor/time.Second)
-	b.into("uses", &uses)
-	b.into("ttl", &seconds)
+	b.Field("uses", &uses)
+	b.Field("ttl", &seconds)
 	if seconds < 1 || seconds > 1<<32 {
-		b.takes("ttl", "1 to 4294967296 seconds")
+		b.Invalid("ttl", "1 to 4294967296 seconds")
 	}
-	if err := b.err(); err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
 	token, doc := trust.NewToken(trust.JoinPrefix, s.Meshes()[0]), s.Nodes.List(r.Context())
@@ -36,8 +36,8 @@ func (s *Server) createJoinToken(w http.ResponseWriter, r *http.Request) error {
 	if _, err := s.decideFor(w, r, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: seconds * 1000}); err != nil {
 		return err
 	}
-	out := client.JoinToken{Token: token.Text(), Uses: uses, ExpiresAt: expires.Unix()}
-	if i := slices.IndexFunc(doc.Nodes, func(n client.Node) bool { return n.Self }); i >= 0 {
+	out := apitype.JoinToken{Token: token.Text(), Uses: uses, ExpiresAt: expires.Unix()}
+	if i := slices.IndexFunc(doc.Nodes, func(n apitype.Node) bool { return n.Self }); i >= 0 {
 		out.Join = doc.Nodes[i].Address
 	}
 	writeJSON(w, http.StatusOK, out)

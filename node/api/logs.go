@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
@@ -87,12 +88,12 @@ func (s *Server) postLogs(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	var entries []journal.Entry
-	if !b.has("messages") {
-		b.missing("messages")
+	if !b.Has("messages") {
+		b.Missing("messages")
 	}
-	b.into("messages", &entries)
+	b.Field("messages", &entries)
 	var batch string
-	b.into("batch", &batch)
+	b.Field("batch", &batch)
 	if err := s.checkEntries(r, b, "messages", entries); err != nil {
 		return err
 	}
@@ -107,9 +108,9 @@ func logQuery(r *http.Request) (q journal.Query, err error) {
 	values := r.URL.Query()
 	q.RunID, q.ExecutionID = values.Get("run"), values.Get("execution")
 	if q.RunID == "" {
-		return q, &Error{Code: CodeRunRequired, Message: "the query does not say of which run", Hint: "give the run's id with ?run="}
+		return q, &apitype.Error{Code: apitype.CodeRunRequired, Message: "the query does not say of which run", Hint: "give the run's id with ?run="}
 	}
-	if !plainText.MatchString(q.RunID) {
+	if !fields.PlainText.MatchString(q.RunID) {
 		return q, notFound("run", q.RunID)
 	}
 	q.Workspaces = listOf(values.Get("workspaces"))
@@ -208,5 +209,5 @@ func newLogReference(raw json.RawMessage) any {
 		return raw
 	}
 	parts = append(parts, "", "")
-	return executionReference{parts[0], client.ExecRef{ExecutionID: parts[1], Module: parts[2], Target: parts[3]}}
+	return executionReference{parts[0], apitype.ExecRef{ExecutionID: parts[1], Module: parts[2], Target: parts[3]}}
 }

@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -83,7 +84,7 @@ func parseRunFilter(r *http.Request) (f runFilter, err error) {
 	if text := r.URL.Query().Get("status"); text != "" {
 		for status := range strings.SplitSeq(text, ",") {
 			if !slices.Contains(statusNames, status) {
-				return f, invalid("status", "invalid", "there is no status "+quoted(status)+": give one or more of "+strings.Join(statusNames, ","))
+				return f, invalid("status", "invalid", "there is no status "+fields.Quote(status)+": give one or more of "+strings.Join(statusNames, ","))
 			}
 			f.statuses = append(f.statuses, status)
 			if status == statusFailed {
@@ -96,8 +97,8 @@ func parseRunFilter(r *http.Request) (f runFilter, err error) {
 		if !found {
 			module, target = "", text
 		}
-		if found && !moduleName.MatchString(module) || !targetName.MatchString(target) {
-			return f, invalid("workflow", "invalid", quoted(text)+" is no workflow: give its name, or module/name")
+		if found && !fields.ModuleName.MatchString(module) || !fields.TargetName.MatchString(target) {
+			return f, invalid("workflow", "invalid", fields.Quote(text)+" is no workflow: give its name, or module/name")
 		}
 		f.module, f.target = module, target
 	}
@@ -157,8 +158,8 @@ func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) error {
 }
 
 // newRunsPage lists the runs of a filter, newest first, together with the archived ones.
-func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.Run, waiting waiting) client.RunPage {
-	page := client.RunPage{Runs: []client.RunSummary{}}
+func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.Run, waiting waiting) apitype.RunPage {
+	page := apitype.RunPage{Runs: []apitype.RunSummary{}}
 	for _, p := range archived {
 		page.Runs = append(page.Runs, summaryOf(p))
 	}
@@ -185,7 +186,7 @@ func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.
 		}
 		page.Runs = append(page.Runs, summary)
 	}
-	slices.SortFunc(page.Runs, func(a, b client.RunSummary) int {
+	slices.SortFunc(page.Runs, func(a, b apitype.RunSummary) int {
 		return cmp.Or(cmp.Compare(b.CreatedAt, a.CreatedAt), cmp.Compare(b.RunID, a.RunID))
 	})
 	if len(page.Runs) > limit {
@@ -206,12 +207,12 @@ func startsAt(e *state.Execution) int64 {
 }
 
 // countHours counts the runs of the last hours by their status. Of the filter, only the workflow matters.
-func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter, hours int, waiting waiting) ([]client.Hour, error) {
+func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter, hours int, waiting waiting) ([]apitype.Hour, error) {
 	now := max(time.Now().UnixMilli(), v.Time())
 	first := now - now%hour - int64(hours-1)*hour
-	out := make([]client.Hour, hours)
+	out := make([]apitype.Hour, hours)
 	for i := range out {
-		out[i] = client.Hour{At: first + int64(i)*hour, Counts: map[string]int{}}
+		out[i] = apitype.Hour{At: first + int64(i)*hour, Counts: map[string]int{}}
 	}
 	count := func(createdAt int64, status string) {
 		out[min((createdAt-first)/hour, int64(hours-1))].Counts[status]++
@@ -238,7 +239,7 @@ func parseRunsCursor(cursor string) (before int64, id string, err error) {
 	}
 	at, id, found := strings.Cut(cursor, ".")
 	before, perr := strconv.ParseInt(at, 10, 64)
-	if !found || perr != nil || before <= 0 || !plainText.MatchString(id) {
+	if !found || perr != nil || before <= 0 || !fields.PlainText.MatchString(id) {
 		return 0, "", invalid("before", "invalid", "the cursor was not made by this interface: leave it out to begin at the newest run")
 	}
 	return before, id, nil

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/coder/websocket"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -16,7 +18,7 @@ func (s *Server) worker(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
-		return &Error{Code: scheduler.CodeBadRequest, Message: "this path is for workers, which speak WebSocket",
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this path is for workers, which speak WebSocket",
 			Hint: "start one with: coflux worker MODULE"}
 	}
 	ctx, done, err := s.lasting(r)
@@ -44,8 +46,8 @@ func (s *Server) workerDied(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	id := b.required("sessionId", plainText, 200)
-	if err := b.err(); err != nil {
+	id := b.RequiredString("sessionId", fields.PlainText, 200)
+	if err := b.Err(); err != nil {
 		return err
 	}
 	reading, err := s.State.Read(r.Context(), false)

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
@@ -30,7 +30,7 @@ func changed(t *testing.T, s *Server, path, body string) {
 	}
 }
 
-func listed(t *testing.T, s *Server) (doc map[string]client.Workspace) {
+func listed(t *testing.T, s *Server) (doc map[string]apitype.Workspace) {
 	t.Helper()
 	w := ask(s, "GET", "/topics/workspaces", "")
 	if err := json.Unmarshal(w.Body.Bytes(), &doc); err != nil {
@@ -52,15 +52,15 @@ func TestWorkspaceLife(t *testing.T) {
 			t.Errorf("%s is %s since %d", name, st, got.PausedAt)
 		}
 		got.PausedAt = 0
-		if diff := cmp.Diff(client.Workspace{Name: name, BaseID: base, State: st}, got); diff != "" {
+		if diff := cmp.Diff(apitype.Workspace{Name: name, BaseID: base, State: st}, got); diff != "" {
 			t.Error(diff)
 		}
 	}
 	this := `{"workspaceId":"` + id + `"`
 	expect("dev/joe", &w, "active")
-	checkRefusal(t, ask(s, "POST", "/api/archive_workspace", `{"workspaceId":"`+w+`"}`), 400, "bad_request", fields{"workspaceId": "has_dependencies"})
-	checkRefusal(t, ask(s, "POST", "/api/update_workspace", `{"workspaceId":"`+w+`","baseId":"`+id+`"}`), 400, "bad_request", fields{"baseId": "invalid"})
-	checkRefusal(t, ask(s, "POST", "/api/update_workspace", this+`,"name":"default"}`), 400, "bad_request", fields{"name": "exists"})
+	checkRefusal(t, ask(s, "POST", "/api/archive_workspace", `{"workspaceId":"`+w+`"}`), 400, "bad_request", details{"workspaceId": "has_dependencies"})
+	checkRefusal(t, ask(s, "POST", "/api/update_workspace", `{"workspaceId":"`+w+`","baseId":"`+id+`"}`), 400, "bad_request", details{"baseId": "invalid"})
+	checkRefusal(t, ask(s, "POST", "/api/update_workspace", this+`,"name":"default"}`), 400, "bad_request", details{"name": "exists"})
 	for range 2 {
 		changed(t, s, "pause_workspace", this+`}`)
 		expect("dev/joe", &w, "paused")
@@ -186,12 +186,12 @@ func TestOtherProjectsDoNotExist(t *testing.T) {
 	}
 	for _, path := range []string{"create_workspace", "update_workspace"} {
 		rep := ask(s, "POST", "/api/"+path, own+`,"name":"derived","baseId":"`+w+`"}`, "X-Project", "acme")
-		checkRefusal(t, rep, 400, "bad_request", fields{"baseId": "invalid"})
+		checkRefusal(t, rep, 400, "bad_request", details{"baseId": "invalid"})
 	}
 	if m.store.Index() != before {
 		t.Error("the state changed")
 	}
-	var doc map[string]client.Workspace
+	var doc map[string]apitype.Workspace
 	rep := ask(s, "GET", "/topics/workspaces", "", "X-Project", "acme")
 	if err := json.Unmarshal(rep.Body.Bytes(), &doc); err != nil || len(doc) != 1 {
 		t.Error(rep.Body)
