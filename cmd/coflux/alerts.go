@@ -2,14 +2,16 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 const alertsHelp = `Tells people when something goes wrong in the workspace. Whichever node leads sends the notices, also if the failed node is the one that
@@ -84,11 +86,7 @@ func (o *alertScope) find(ctx context.Context, a *app) (*client.Client, string, 
 }
 
 func (a *app) changedAlert(did, name string) error {
-	if a.json() {
-		return a.printJSONValue(map[string]string{"name": name})
-	}
-	_, err := fmt.Fprintf(a.stdout, "%s alert '%s'.\n", did, printable(name))
-	return err
+	return a.report(map[string]string{"name": name}, "%s alert '%s'.\n", did, printable(name))
 }
 
 // alertsDeleteOptions delete an alert.
@@ -165,33 +163,47 @@ func (o *alertsListOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.everywhere, "everywhere", false, "list only those of all workspaces")
 }
 
-func (o *alertsListOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+func (o *alertsListOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
 	doc, err := c.Alerts(ctx, workspace)
 	if err != nil {
 		return err
 	}
 	if o.everywhere {
-		doc.Value = slices.DeleteFunc(doc.Value, func(alert client.Alert) bool { return alert.WorkspaceID != nil })
+		doc.Value = slices.DeleteFunc(doc.Value, inOneWorkspace)
 		if a.json() {
 			return a.printJSONValue(doc.Value)
 		}
 	}
-	if a.json() {
-		return a.printJSON(doc.Raw)
+	return a.printList(doc.Raw, alertRows(doc.Value, a.opts.workspace), noAlerts)
+}
+
+const noAlerts = "No alerts found. 'coflux help alerts create' has examples."
+
+func inOneWorkspace(alert client.Alert) bool { return alert.WorkspaceID != nil }
+
+// alertsInspectOptions show one alert.
+type alertsInspectOptions struct{ alertsListOptions }
+
+func (o *alertsInspectOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
+	doc, err := c.Alerts(ctx, workspace)
+	if err != nil {
+		return err
 	}
-	if len(doc.Value) == 0 {
-		fmt.Fprintln(a.stdout, "No alerts found. 'coflux help alerts create' has examples.")
-		return nil
+	if o.everywhere {
+		doc.Value = slices.DeleteFunc(doc.Value, inOneWorkspace)
+		if doc.Raw, err = json.Marshal(doc.Value); err != nil {
+			return err
+		}
 	}
+	return a.printItem(args[0], doc.Raw, alertRows(doc.Value, a.opts.workspace), noAlerts)
+}
+
+func alertRows(alerts []client.Alert, workspace string) [][]string {
 	rows := [][]string{{"Name", "Workspace", "Workflow", "On", "To", "Last notice"}}
-	for _, alert := range doc.Value {
+	for _, alert := range alerts {
 		where, workflow, last := "everywhere", "(all)", "-"
 		if alert.WorkspaceID != nil {
-			where = a.opts.workspace
+			where = workspace
 		}
 		if alert.Workflow != nil {
 			workflow = *alert.Workflow
@@ -208,5 +220,5 @@ func (o *alertsListOptions) run(ctx context.Context, a *app, _ []string) error {
 		}
 		rows = append(rows, []string{alert.Name, where, workflow, on, alert.To, last})
 	}
-	return a.table(rows)
+	return rows
 }

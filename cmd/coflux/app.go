@@ -32,7 +32,6 @@ type app struct {
 	file                 fileSettings
 	saved                savedContexts
 	asked                *client.Client // of the nodes that the settings name; nil before it is needed
-	only                 string         // the thing of a list that is shown, "" for all
 	paused               string         // says that the workspace is paused, "" if it is not
 }
 
@@ -158,19 +157,30 @@ func findWorkspace(ctx context.Context, c *client.Client, name string) (string, 
 
 // printJSON prints a JSON text with sorted keys and two spaces of indentation; numbers keep their text.
 func (a *app) printJSON(raw []byte) error {
+	v, err := decodeDocument(raw)
+	if err != nil {
+		return err
+	}
+	return a.printJSONValue(v)
+}
+
+// decodeDocument decodes a document, preserving the text of its numbers.
+func decodeDocument(raw []byte) (v any, err error) {
 	dec := json.NewDecoder(bytes.NewReader(raw))
 	dec.UseNumber()
-	var v any
 	if err := dec.Decode(&v); err != nil {
-		return fmt.Errorf("decode the document: %w", err)
+		return nil, fmt.Errorf("decode the document: %w", err)
 	}
-	if a.only == "" {
-		return a.printJSONValue(v)
+	return v, nil
+}
+
+// report prints the result of a command: doc with -o json, and the formatted text otherwise.
+func (a *app) report(doc any, format string, args ...any) error {
+	if a.json() {
+		return a.printJSONValue(doc)
 	}
-	if v = a.oneOf(v); v == nil {
-		return a.noSuch()
-	}
-	return cmp.Or(a.printJSONValue(v), errShown)
+	_, err := fmt.Fprintf(a.stdout, format, args...)
+	return err
 }
 
 // printJSONValue prints v; the keys of structs keep their order.

@@ -29,11 +29,7 @@ func (o *auditOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.limit, "limit", 1000, "show only the newest `N`, at most 10000")
 }
 
-func (o *auditOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+func (o *auditOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	var since time.Time
 	if ms, err := timeOf(o.since); err != nil || ms > 0 {
 		if since, err = momentOf(o.since, a.now(), past); err != nil {

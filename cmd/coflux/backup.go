@@ -220,12 +220,8 @@ func printBackup(out io.Writer, c backup.Contents) error {
 	return err
 }
 
-// backupInspectOptions show what a backup holds.
-type backupInspectOptions struct{}
-
-func (o *backupInspectOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *backupInspectOptions) run(ctx context.Context, a *app, args []string) error {
+// inspectBackup shows what a backup holds.
+func inspectBackup(ctx context.Context, a *app, args []string) error {
 	f, err := backup.Open(ctx, args[0])
 	if err != nil {
 		return err

@@ -22,11 +22,7 @@ func (o *blobsGetOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVarP(&o.file, "output", "o", "", "write to this `FILE` instead of stdout. It appears when it is complete")
 }
 
-func (o *blobsGetOptions) run(ctx context.Context, a *app, args []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+func (o *blobsGetOptions) run(ctx context.Context, a *app, c *client.Client, args []string) error {
 	content, err := c.OpenBlob(ctx, args[0])
 	var refused *client.Error
 	if errors.As(err, &refused) && (refused.Code == "not_found" || refused.Status == 400) {
@@ -70,16 +66,8 @@ func checkSum(key string, sum []byte) error {
 	return nil
 }
 
-// blobsPutOptions store a file.
-type blobsPutOptions struct{}
-
-func (o *blobsPutOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *blobsPutOptions) run(ctx context.Context, a *app, args []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+// putBlob stores a file.
+func putBlob(ctx context.Context, a *app, c *client.Client, args []string) error {
 	file, err := os.Open(args[0])
 	if err != nil {
 		return fmt.Errorf("cannot read %s: %w", args[0], err)

@@ -28,12 +28,8 @@ DAYS is a date (2027-05-14), a day of every year (12-24) or a range of either (2
   coflux calendars set shop --weekend sun --working 2027-12-19
 `
 
-// calendarsListOptions list the calendars.
-type calendarsListOptions struct{}
-
-func (o *calendarsListOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *calendarsListOptions) run(ctx context.Context, a *app, _ []string) error {
+// listCalendars lists the calendars.
+func listCalendars(ctx context.Context, a *app, _ []string) error {
 	doc, err := getCalendars(ctx, a, 0)
 	switch {
 	case err != nil:
@@ -74,12 +70,8 @@ func nextHoliday(c client.Calendar) string {
 	return ""
 }
 
-// calendarsInspectOptions show one calendar.
-type calendarsInspectOptions struct{}
-
-func (o *calendarsInspectOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *calendarsInspectOptions) run(ctx context.Context, a *app, args []string) (err error) {
+// inspectCalendar shows one calendar.
+func inspectCalendar(ctx context.Context, a *app, args []string) (err error) {
 	year := 0
 	if len(args) > 1 {
 		if year, err = strconv.Atoi(args[1]); err != nil {
@@ -254,34 +246,18 @@ func calendarSummary(c client.Calendar) (text string) {
 	return text
 }
 
-// calendarsDeleteOptions remove a calendar.
-type calendarsDeleteOptions struct{}
-
-func (o *calendarsDeleteOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *calendarsDeleteOptions) run(ctx context.Context, a *app, args []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+// deleteCalendar removes a calendar.
+func deleteCalendar(ctx context.Context, a *app, c *client.Client, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, submitPatience)
 	defer cancel()
 	if err := c.DeleteCalendar(ctx, args[0]); err != nil {
 		return err
 	}
-	if a.json() {
-		return a.printJSONValue(map[string]string{"name": args[0]})
-	}
-	_, err = fmt.Fprintf(a.stdout, "Deleted calendar '%s'.\n", printable(args[0]))
-	return err
+	return a.report(map[string]string{"name": args[0]}, "Deleted calendar '%s'.\n", printable(args[0]))
 }
 
-// calendarsCountriesOptions list the places whose holidays the program knows.
-type calendarsCountriesOptions struct{}
-
-func (o *calendarsCountriesOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *calendarsCountriesOptions) run(_ context.Context, a *app, args []string) (err error) {
+// listCountries lists the places whose holidays the program knows.
+func listCountries(_ context.Context, a *app, args []string) (err error) {
 	var country *holidays.Place
 	if len(args) > 0 {
 		if country, err = holidays.Find(args[0]); err != nil {

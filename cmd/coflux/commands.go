@@ -1,21 +1,12 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/spf13/pflag"
-
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
-
-// options are the flags of one command and what it does.
-type options interface {
-	AddFlags(*pflag.FlagSet)
-	run(ctx context.Context, a *app, args []string) error
-}
 
 // command is one row of the table.
 type command struct {
@@ -28,7 +19,18 @@ type command struct {
 	rawArgs  bool // parses everything behind its name itself
 	lists    bool // 'NOUN list' does the same
 	alone    bool // asks no mesh, so a mistake in the configuration file does not matter
-	make     func() options
+
+	// Exactly one of run and make is set.
+	run  runFunc        // a command without flags
+	make func() options // a command with flags
+}
+
+// options returns a new instance of the command's flags and implementation.
+func (c *command) options() options {
+	if c.run != nil {
+		return c.run
+	}
+	return c.make()
 }
 
 // group is a part of the table of commands.
@@ -72,16 +74,16 @@ func startCommands() []command {
 		{name: "backfill", args: "MODULE/TARGET [ARGUMENT...]", short: "Run a workflow once for each of many values, some at a time", long: backfillHelp, min: 1, max: -1,
 			make: func() options { return &backfillOptions{} }},
 		{name: "deploy", args: "[DIR]", short: "Send the code of a project to all nodes", long: deployHelp, max: 1, make: func() options { return &deployOptions{} }},
-		{name: "deployments", lists: true, short: "List what is deployed, in which versions, and what still runs with them", make: func() options { return &deploymentsOptions{} }},
-		{name: "deployments inspect", args: "DEPLOYMENT", short: "Show the versions of a deployment", min: 1, max: 1, make: func() options { return &oneOptions{&deploymentsOptions{}} }},
-		{name: "deployments remove", args: "DEPLOYMENT", short: "Remove a deployment with all its versions", long: undeployHelp, min: 1, max: 1, make: func() options { return &undeployOptions{} }},
-		{name: "rollback", args: "DEPLOYMENT", short: "Go back to an older version of a deployment", min: 1, max: 1, long: rollbackHelp, make: func() options { return &rollbackOptions{} }},
+		{name: "deployments", lists: true, short: "List what is deployed, in which versions, and what still runs with them", run: inWorkspace(listDeployments)},
+		{name: "deployments inspect", args: "DEPLOYMENT", short: "Show the versions of a deployment", min: 1, max: 1, run: inWorkspace(inspectDeployment)},
+		{name: "deployments remove", args: "DEPLOYMENT", short: "Remove a deployment with all its versions", long: undeployHelp, min: 1, max: 1, run: inWorkspace(removeDeployment)},
+		{name: "rollback", args: "DEPLOYMENT", short: "Go back to an older version of a deployment", min: 1, max: 1, long: rollbackHelp, make: func() options { return workspaceCommand{&rollbackOptions{}} }},
 		{name: "manifests discover", args: "[MODULE...]", short: "List the workflows of modules on this machine, without asking a node", max: -1,
 			make: func() options { return &manifestsDiscoverOptions{} }},
 		{name: "manifests register", args: "[MODULE...]", short: "Register the workflows of modules, so that they can be submitted", max: -1,
 			make: func() options { return &manifestsRegisterOptions{} }},
 		{name: "manifests archive", args: "MODULE", short: "Forget the workflows of a module", min: 1, max: 1,
-			make: func() options { return &manifestsArchiveOptions{} }},
+			run: inWorkspace(archiveManifest)},
 		{name: "sdk install", short: "Install the Python package coflux, for editors, scripts, tests and notebooks", long: sdkInstallHelp,
 			make: func() options { return &sdkInstallOptions{} }},
 		{name: "dev", args: "[--run MODULE/TARGET [ARGUMENT...]]", short: "Start a mesh on this machine, to try things or for one run", max: -1,
@@ -96,26 +98,26 @@ func seeCommands() []command {
 		{name: "runs inspect", args: "RUN[:STEP]", short: "Show a run: its steps and where they ran", min: 1, max: 1,
 			long: inspectHelp, make: func() options { return &runsInspectOptions{} }},
 		{name: "runs observations", args: "RUN[:STEP]", short: "Show what a durable workflow has observed, and replays when it resumes", min: 1, max: 1, long: observationsHelp,
-			make: func() options { return &runsObservationsOptions{} }},
-		{name: "runs result", args: "RUN[:STEP[:ATTEMPT]]", short: "Show the result of a run, a step or an attempt", min: 1, max: 1, long: valuesHelp, make: func() options { return &runsResultOptions{} }},
-		{name: "workflows list", short: "List the workflows, how they went last, and when they run next", make: func() options { return &workflowsOptions{} }},
+			run: inWorkspace(listObservations)},
+		{name: "runs result", args: "RUN[:STEP[:ATTEMPT]]", short: "Show the result of a run, a step or an attempt", min: 1, max: 1, long: valuesHelp, run: showResult},
+		{name: "workflows list", short: "List the workflows, how they went last, and when they run next", run: inWorkspace(listWorkflows)},
 		{name: "workflows inspect", args: "MODULE/NAME", short: "Show what a workflow does and takes, its schedules and latest runs", min: 1, max: 1,
-			make: func() options { return &workflowsInspectOptions{} }},
+			run: inspectWorkflow},
 		{name: "open", args: "[RUN|MODULE/NAME]", short: "Open the page of a run or a workflow in the browser", max: 1, long: openHelp,
-			make: func() options { return &openOptions{} }},
+			run: inWorkspace(openPage)},
 		{name: "logs", args: "RUN[:STEP[:ATTEMPT]]", short: "Show what a run logged and printed", min: 1, max: 2, make: func() options { return &logsOptions{} }},
-		{name: "why", args: "RUN[:STEP]", short: "Say what a run or a step waits for, and what would free it", min: 1, max: 1, long: whyHelp, make: func() options { return &whyOptions{} }},
+		{name: "why", args: "RUN[:STEP]", short: "Say what a run or a step waits for, and what would free it", min: 1, max: 1, long: whyHelp, run: inWorkspace(explainWait)},
 		{name: "costs", args: "[RUN]", short: "Show what uses the machines: processor time and memory, by workflow, person and more", max: 1, long: costsHelp,
 			make: func() options { return &costsOptions{} }},
-		{name: "queue", lists: true, short: "Show what is queued and running", make: func() options { return &queueOptions{} }},
-		{name: "manifests inspect", lists: true, short: "List the registered workflows", make: func() options { return &manifestsInspectOptions{} }},
-		{name: "inputs list", short: "List the questions that runs ask people and wait for", make: func() options { return &inputsListOptions{} }},
-		{name: "inputs inspect", args: "INPUT", short: "Show a question, and its answer", min: 1, max: 1, make: func() options { return &inputsInspectOptions{} }},
+		{name: "queue", lists: true, short: "Show what is queued and running", make: func() options { return workspaceCommand{&queueOptions{}} }},
+		{name: "manifests inspect", lists: true, short: "List the registered workflows", make: func() options { return workspaceCommand{&manifestsInspectOptions{}} }},
+		{name: "inputs list", short: "List the questions that runs ask people and wait for", make: func() options { return workspaceCommand{&inputsListOptions{}} }},
+		{name: "inputs inspect", args: "INPUT", short: "Show a question, and its answer", min: 1, max: 1, run: withClient(inspectInput)},
 		{name: "assets inspect", args: "ASSET", short: "List the files of an asset", min: 1, max: 1, make: func() options { return &assetsInspectOptions{} }},
 		{name: "assets download", args: "ASSET", short: "Write the files of an asset into a directory", min: 1, max: 1, make: func() options { return &assetsDownloadOptions{} }},
-		{name: "blobs get", args: "KEY", short: "Read a blob, to stdout or a file", min: 1, max: 1, make: func() options { return &blobsGetOptions{} }},
+		{name: "blobs get", args: "KEY", short: "Read a blob, to stdout or a file", min: 1, max: 1, make: func() options { return clientCommand{&blobsGetOptions{}} }},
 		{name: "blobs put", args: "FILE", short: "Store a file as a blob and print its key; it stays for an hour unless a run refers to it",
-			min: 1, max: 1, make: func() options { return &blobsPutOptions{} }},
+			min: 1, max: 1, run: withClient(putBlob)},
 	}
 }
 
@@ -129,25 +131,25 @@ func controlCommands() []command {
 			make: func() options { return &runsRepairOptions{} }},
 		{name: "fix", args: "[RUN[:STEP]]", short: "Debug a failed step on this machine, and let its run go on with the change", max: 1, long: fixHelp,
 			make: func() options { return &fixOptions{} }},
-		{name: "inputs respond", args: "INPUT ANSWER", short: "Answer a question", min: 2, max: 2, long: respondHelp, make: func() options { return &inputsRespondOptions{} }},
-		{name: "inputs dismiss", args: "INPUT", short: "Decline to answer a question", min: 1, max: 1, make: func() options { return &inputsDismissOptions{} }},
-		{name: "workspaces list", short: "List the workspaces", make: func() options { return &workspacesListOptions{} }},
-		{name: "workspaces inspect", args: "WORKSPACE", short: "Show a workspace", min: 1, max: 1, make: func() options { return &oneOptions{&workspacesListOptions{}} }},
+		{name: "inputs respond", args: "INPUT ANSWER", short: "Answer a question", min: 2, max: 2, long: respondHelp, run: respondToInput},
+		{name: "inputs dismiss", args: "INPUT", short: "Decline to answer a question", min: 1, max: 1, run: dismissInput},
+		{name: "workspaces list", short: "List the workspaces", run: withClient(listWorkspaces)},
+		{name: "workspaces inspect", args: "WORKSPACE", short: "Show a workspace", min: 1, max: 1, run: withClient(inspectWorkspace)},
 		{name: "workspaces create", args: "NAME", short: "Create a workspace", min: 1, max: 1,
-			make: func() options { return &workspacesCreateOptions{} }},
+			make: func() options { return clientCommand{&workspacesCreateOptions{}} }},
 		{name: "workspaces update", short: "Rename the workspace, or change what it is based on",
 			make: func() options { return &workspacesUpdateOptions{} }},
 		{name: "workspaces pause", short: "Start nothing new in the workspace; running work goes on",
-			make: func() options { return changeWorkspace("Paused", (*client.Client).PauseWorkspace) }},
-		{name: "workspaces resume", short: "End a pause", make: func() options { return changeWorkspace("Resumed", (*client.Client).ResumeWorkspace) }},
+			run: changeWorkspace("Paused", (*client.Client).PauseWorkspace)},
+		{name: "workspaces resume", short: "End a pause", run: changeWorkspace("Resumed", (*client.Client).ResumeWorkspace)},
 		{name: "workspaces archive", short: "End the workspace for good: running work is abandoned, waiting work is cancelled",
-			make: func() options { return changeWorkspace("Archived", (*client.Client).ArchiveWorkspace) }},
-		{name: "concurrency list", short: "List how many executions may run at once, by the names that they need", make: func() options { return &concurrencyListOptions{} }},
+			run: changeWorkspace("Archived", (*client.Client).ArchiveWorkspace)},
+		{name: "concurrency list", short: "List how many executions may run at once, by the names that they need", run: inWorkspace(listLimits)},
 		{name: "concurrency set", args: "NAME LIMIT", short: "Set how many executions that need a name may run at once", long: concurrencySetHelp, min: 2, max: 2,
-			make: func() options { return &concurrencySetOptions{} }},
-		{name: "concurrency clear", args: "NAME", short: "Remove a limit that was set, so that the one in the code counts again", min: 1, max: 1, make: func() options { return &concurrencyClearOptions{} }},
-		{name: "alerts list", short: "List who is told when something goes wrong", make: func() options { return &alertsListOptions{} }},
-		{name: "alerts inspect", args: "NAME", short: "Show an alert, and what became of its last notice", min: 1, max: 1, make: func() options { return &oneOptions{&alertsListOptions{}} }},
+			run: setLimit},
+		{name: "concurrency clear", args: "NAME", short: "Remove a limit that was set, so that the one in the code counts again", min: 1, max: 1, run: inWorkspace(clearLimit)},
+		{name: "alerts list", short: "List who is told when something goes wrong", make: func() options { return workspaceCommand{&alertsListOptions{}} }},
+		{name: "alerts inspect", args: "NAME", short: "Show an alert, and what became of its last notice", min: 1, max: 1, make: func() options { return workspaceCommand{&alertsInspectOptions{}} }},
 		{name: "alerts create", args: "NAME", short: "Tell people when something goes wrong", long: alertsHelp, min: 1, max: 1, make: func() options { return &alertsCreateOptions{} }},
 		{name: "alerts test", args: "NAME", short: "Send a notice that says that it is a test", min: 1, max: 1, make: func() options { return &alertsTestOptions{} }},
 		{name: "alerts delete", args: "NAME", short: "Delete an alert, so that it tells nobody any more", min: 1, max: 1, make: func() options { return &alertsDeleteOptions{} }},
@@ -157,102 +159,102 @@ func controlCommands() []command {
 // scheduleCommands start workflows again and again.
 func scheduleCommands() []command {
 	return []command{
-		{name: "schedules list", short: "List the schedules, with their next runs", make: func() options { return &schedulesListOptions{} }},
+		{name: "schedules list", short: "List the schedules, with their next runs", run: inWorkspace(listSchedules)},
 		{name: "schedules create", args: "NAME MODULE/TARGET [ARGUMENT...]", short: "Start a workflow again and again, at fixed times", long: schedulesHelp,
 			min: 2, max: -1, make: func() options { return &schedulesPutOptions{create: true} }},
 		{name: "schedules update", args: "NAME [ARGUMENT...]", short: "Change what a schedule starts, and when", long: schedulesHelp, min: 1, max: -1,
 			make: func() options { return &schedulesPutOptions{} }},
 		{name: "schedules inspect", args: "NAME", short: "Show a schedule, and what became of its latest due times", min: 1, max: 1,
-			make: func() options { return &schedulesInspectOptions{} }},
+			run: inWorkspace(inspectSchedule)},
 		{name: "schedules import", args: "crontab FILE...", short: "Turn the lines of a crontab into schedules", long: importHelp, min: 2, max: -1,
 			make: func() options { return &importOptions{} }},
-		{name: "schedules next", args: "NAME [N]", short: "List the next due times of a schedule", min: 1, max: 2, make: func() options { return &schedulesNextOptions{} }},
+		{name: "schedules next", args: "NAME [N]", short: "List the next due times of a schedule", min: 1, max: 2, run: listDueTimes},
 		{name: "schedules run", args: "NAME", short: "Start a run of a schedule at once, or the failed ones of a backfill", min: 1, max: 1,
-			make: func() options { return &schedulesRunOptions{} }},
+			run: inWorkspace(runSchedule)},
 		{name: "schedules pause", args: "NAME", short: "Pause a schedule; due times that come meanwhile are skipped", min: 1, max: 1,
-			make: func() options { return changeSchedule("Paused", (*client.Client).PauseSchedule) }},
+			run: changeSchedule("Paused", (*client.Client).PauseSchedule)},
 		{name: "schedules resume", args: "NAME", short: "End the pause of a schedule", min: 1, max: 1,
-			make: func() options { return changeSchedule("Resumed", (*client.Client).ResumeSchedule) }},
+			run: changeSchedule("Resumed", (*client.Client).ResumeSchedule)},
 		{name: "schedules delete", args: "NAME", short: "Remove a schedule; its runs go on", min: 1, max: 1,
-			make: func() options { return changeSchedule("Deleted", (*client.Client).DeleteSchedule) }},
-		{name: "calendars list", short: "List the calendars, which say on which days schedules run", make: func() options { return &calendarsListOptions{} }},
+			run: changeSchedule("Deleted", (*client.Client).DeleteSchedule)},
+		{name: "calendars list", short: "List the calendars, which say on which days schedules run", run: listCalendars},
 		{name: "calendars set", args: "CALENDAR", short: "Make or change a calendar: its country, weekend, free days and working days", long: calendarsHelp, min: 1, max: 1,
 			make: func() options { return &calendarsSetOptions{} }},
 		{name: "calendars import", args: "CALENDAR FILE", short: "Add the days of an .ics file to a calendar", long: calendarImportHelp, min: 2, max: 2,
 			make: func() options { return &calendarsImportOptions{} }},
 		{name: "calendars inspect", args: "CALENDAR [YEAR]", short: "Show a calendar with its holidays of a year, or of the next twelve months", min: 1, max: 2,
-			make: func() options { return &calendarsInspectOptions{} }},
+			run: inspectCalendar},
 		{name: "calendars countries", args: "[CODE]", short: "List the countries and markets whose holidays are known, or the regions of one", max: 1,
-			make: func() options { return &calendarsCountriesOptions{} }},
-		{name: "calendars delete", args: "CALENDAR", short: "Remove a calendar that no schedule names", min: 1, max: 1, make: func() options { return &calendarsDeleteOptions{} }},
-		{name: "webhooks list", short: "List the addresses at which requests start workflows", make: func() options { return &webhooksListOptions{} }},
-		{name: "webhooks inspect", args: "NAME", short: "Show a webhook, and what came of its latest calls", min: 1, max: 1, make: func() options { return &oneOptions{&webhooksListOptions{}} }},
+			run: listCountries},
+		{name: "calendars delete", args: "CALENDAR", short: "Remove a calendar that no schedule names", min: 1, max: 1, run: withClient(deleteCalendar)},
+		{name: "webhooks list", short: "List the addresses at which requests start workflows", run: inWorkspace(listWebhooks)},
+		{name: "webhooks inspect", args: "NAME", short: "Show a webhook, and what came of its latest calls", min: 1, max: 1, run: inWorkspace(inspectWebhook)},
 		{name: "webhooks add", args: "NAME MODULE/TARGET", short: "Give a workflow an address at which a request starts it", long: webhooksHelp, min: 2, max: 2,
 			make: func() options { return &webhooksPutOptions{add: true} }},
 		{name: "webhooks update", args: "NAME [MODULE/TARGET]", short: "Change a webhook; its address and secret stay", min: 1, max: 2, make: func() options { return &webhooksPutOptions{} }},
 		{name: "webhooks renew", args: "NAME", short: "Give a webhook a new secret; the old one ends at once", min: 1, max: 1, make: func() options { return &webhooksRenewOptions{} }},
-		{name: "webhooks pause", args: "NAME", short: "Pause a webhook, so that it refuses requests", min: 1, max: 1, make: func() options { return &webhookChange{"pause", "Paused"} }},
-		{name: "webhooks resume", args: "NAME", short: "End the pause of a webhook", min: 1, max: 1, make: func() options { return &webhookChange{"resume", "Resumed"} }},
-		{name: "webhooks remove", args: "NAME", short: "Remove a webhook; its runs go on", min: 1, max: 1, make: func() options { return &webhookChange{"remove", "Removed"} }},
+		{name: "webhooks pause", args: "NAME", short: "Pause a webhook, so that it refuses requests", min: 1, max: 1, run: webhookChange("pause", "Paused")},
+		{name: "webhooks resume", args: "NAME", short: "End the pause of a webhook", min: 1, max: 1, run: webhookChange("resume", "Resumed")},
+		{name: "webhooks remove", args: "NAME", short: "Remove a webhook; its runs go on", min: 1, max: 1, run: webhookChange("remove", "Removed")},
 	}
 }
 
 // machineCommands are about the nodes, and what they keep.
 func machineCommands() []command {
 	return []command{
-		{name: "nodes", lists: true, short: "List the nodes of the mesh, and how many losses it survives", make: func() options { return &nodesOptions{} }},
-		{name: "nodes inspect", args: "NODE", short: "Show a node: its state, what it has, and what it serves", min: 1, max: 1, make: func() options { return &oneOptions{&nodesOptions{all: true}} }},
+		{name: "nodes", lists: true, short: "List the nodes of the mesh, and how many losses it survives", make: func() options { return clientCommand{&nodesOptions{}} }},
+		{name: "nodes inspect", args: "NODE", short: "Show a node: its state, what it has, and what it serves", min: 1, max: 1, make: func() options { return clientCommand{&nodesInspectOptions{}} }},
 		{name: "nodes drain", args: "NODE", short: "Keep new work away from a node, for example before maintenance", long: nodesDrainHelp, min: 1, max: 1,
-			make: func() options { return &nodesDrainOptions{} }},
-		{name: "nodes back", args: "NODE", short: "Let a drained node take work again", min: 1, max: 1, make: func() options { return &nodesBackOptions{} }},
+			make: func() options { return clientCommand{&nodesDrainOptions{}} }},
+		{name: "nodes back", args: "NODE", short: "Let a drained node take work again", min: 1, max: 1, run: withClient(undrainNode)},
 		{name: "nodes remove", args: "NODE", short: "Take a node out of the mesh for good, dead or alive", long: nodesRemoveHelp, min: 1, max: 1,
-			make: func() options { return &nodesRemoveOptions{} }},
+			make: func() options { return clientCommand{&nodesRemoveOptions{}} }},
 		{name: "nodes lost", args: "NODE", short: "Say that the machine of a node is off, so that nothing waits for it", long: nodesLostHelp,
-			min: 1, max: 1, make: func() options { return &nodesLostOptions{} }},
+			min: 1, max: 1, run: withClient(declareNodeLost)},
 		{name: "nodes lease", args: "DURATION", short: "Change how long work may be out of contact before it is given up", long: nodesLeaseHelp,
-			min: 1, max: 1, make: func() options { return &nodesLeaseOptions{} }},
+			min: 1, max: 1, run: setLease},
 		{name: "join-token", short: "Make a token with which machines can join the mesh", long: joinTokenHelp, make: func() options { return &joinTokenOptions{} }},
-		{name: "rotate-secret", short: "Give the mesh a new secret, to lock out a machine that had the old one", long: rotateSecretHelp, make: func() options { return &rotateSecretOptions{} }},
+		{name: "rotate-secret", short: "Give the mesh a new secret, to lock out a machine that had the old one", long: rotateSecretHelp, run: withClient(rotateSecret)},
 		{name: "worker", args: "MODULE...", short: "Run tasks and workflows, attached to a node", max: -1, long: workerHelp,
 			make: func() options { return &workerOptions{} }},
 		{name: "agent.run", args: "MODULE...", short: "Do the same as worker; --watch is called --reload here", max: -1, long: workerHelp,
 			make: func() options { return &workerOptions{user: true} }},
-		{name: "sessions list", short: "List the agents that serve the workspace", make: func() options { return &sessionsListOptions{} }},
-		{name: "history", lists: true, short: "Show how many finished runs are archived, and how long they are kept", make: func() options { return &historyOptions{} }},
+		{name: "sessions list", short: "List the agents that serve the workspace", make: func() options { return workspaceCommand{&sessionsListOptions{}} }},
+		{name: "history", lists: true, short: "Show how many finished runs are archived, and how long they are kept", run: withClient(showHistory)},
 		{name: "history set", short: "Change when finished runs are archived, and how long they are kept",
 			make: func() options { return &historySetOptions{} }},
 		{name: "backup save", args: "FILE", short: "Save the whole mesh while it runs, to a file or (-) stdout", long: backupSaveHelp, min: 1, max: 1,
 			make: func() options { return &backupSaveOptions{} }},
 		{name: "backup inspect", args: "FILE", short: "Check a backup and show what is in it, without asking a node", min: 1, max: 1,
-			make: func() options { return &backupInspectOptions{} }},
+			run: inspectBackup},
 		{name: "backup restore", args: "FILE [BASE...]", short: "Make the first node of a new mesh from a backup", long: backupRestoreHelp, min: 1, max: -1,
 			make: func() options { return &backupRestoreOptions{} }},
 		{name: "resume", short: "Let work start again in a mesh that was recovered or restored", long: resumeHelp,
-			make: func() options { return &resumeOptions{} }},
+			run: withClient(resumeMesh)},
 		{name: "bench", short: "Measure a mesh with fixed workloads", long: benchHelp, make: func() options { return &benchOptions{} }},
-		{name: "node", args: "[FLAGS OF COFLUX-NODE]", short: "Run a node, as coflux-node does", hidden: true, rawArgs: true, make: func() options { return &nodeOptions{} }},
-		{name: "pools", args: "", short: "Say why a mesh needs no pools", max: -1, rawArgs: true, hidden: true, make: func() options { return &poolsOptions{} }},
+		{name: "node", args: "[FLAGS OF COFLUX-NODE]", short: "Run a node, as coflux-node does", hidden: true, rawArgs: true, run: runNode},
+		{name: "pools", args: "", short: "Say why a mesh needs no pools", max: -1, rawArgs: true, hidden: true, run: explainPools},
 	}
 }
 
 // accessCommands say who may do what.
 func accessCommands() []command {
 	return []command{
-		{name: "login", args: "URL", short: "Save a token for a mesh, so that the other commands use it", long: loginHelp, max: -1, make: func() options { return &loginOptions{} }},
-		{name: "logout", args: "[HOST:PORT]", short: "Forget a saved token", max: 1, make: func() options { return &logoutOptions{} }},
-		{name: "contexts", lists: true, args: "[HOST:PORT]", short: "List the logins, or switch to one", max: 1, make: func() options { return &contextsOptions{} }},
-		{name: "tokens list", short: "List the tokens by which people and programs have access", make: func() options { return &tokensListOptions{} }},
-		{name: "tokens inspect", args: "TOKEN-ID", short: "Show what a token allows", min: 1, max: 1, make: func() options { return &oneOptions{&tokensListOptions{}} }},
-		{name: "tokens create", short: "Create a token, and show it once", long: tokensHelp, make: func() options { return &tokensCreateOptions{} }},
-		{name: "tokens revoke", args: "TOKEN-ID", short: "End the access that a token gives", min: 1, max: 1, make: func() options { return &tokensRevokeOptions{} }},
+		{name: "login", args: "URL", short: "Save a token for a mesh, so that the other commands use it", long: loginHelp, max: -1, run: login},
+		{name: "logout", args: "[HOST:PORT]", short: "Forget a saved token", max: 1, run: logout},
+		{name: "contexts", lists: true, args: "[HOST:PORT]", short: "List the logins, or switch to one", max: 1, run: listOrSwitchContexts},
+		{name: "tokens list", short: "List the tokens by which people and programs have access", run: withClient(listTokens)},
+		{name: "tokens inspect", args: "TOKEN-ID", short: "Show what a token allows", min: 1, max: 1, run: withClient(inspectToken)},
+		{name: "tokens create", short: "Create a token, and show it once", long: tokensHelp, make: func() options { return clientCommand{&tokensCreateOptions{}} }},
+		{name: "tokens revoke", args: "TOKEN-ID", short: "End the access that a token gives", min: 1, max: 1, run: revokeToken},
 		{name: "links create", args: "MODULE/TARGET", short: "Create a link with which people start one workflow, until a date", long: linksHelp, min: 1, max: 1, make: func() options { return &linksCreateOptions{} }},
-		{name: "issuers list", short: "List the OpenID providers whose users have access", make: func() options { return &issuersListOptions{} }},
-		{name: "issuers add", args: "URL", short: "Give the users of an OpenID provider access", long: issuersHelp, min: 1, max: 1, make: func() options { return &issuersAddOptions{} }},
-		{name: "issuers remove", args: "URL", short: "End the access of all users of a provider", min: 1, max: 1, make: func() options { return &issuersRemoveOptions{} }},
-		{name: "secrets list", short: "List the names of the workspace's secrets", make: func() options { return &secretsListOptions{} }},
+		{name: "issuers list", short: "List the OpenID providers whose users have access", run: withClient(listIssuers)},
+		{name: "issuers add", args: "URL", short: "Give the users of an OpenID provider access", long: issuersHelp, min: 1, max: 1, make: func() options { return clientCommand{&issuersAddOptions{}} }},
+		{name: "issuers remove", args: "URL", short: "End the access of all users of a provider", min: 1, max: 1, run: withClient(removeIssuer)},
+		{name: "secrets list", short: "List the names of the workspace's secrets", run: inWorkspace(listSecrets)},
 		{name: "secrets set", args: "NAME", short: "Set a secret, read from stdin, a file or the terminal", long: secretsSetHelp, min: 1, max: 2, make: func() options { return &secretsSetOptions{} }},
-		{name: "secrets delete", args: "NAME", short: "Forget a secret", min: 1, max: 1, make: func() options { return &secretsDeleteOptions{} }},
-		{name: "audit", lists: true, short: "Show who did what, from where, through which node", long: auditHelp, make: func() options { return &auditOptions{} }},
+		{name: "secrets delete", args: "NAME", short: "Forget a secret", min: 1, max: 1, run: inWorkspace(deleteSecret)},
+		{name: "audit", lists: true, short: "Show who did what, from where, through which node", long: auditHelp, make: func() options { return clientCommand{&auditOptions{}} }},
 	}
 }
 
@@ -260,10 +262,10 @@ func accessCommands() []command {
 func programCommands() []command {
 	return []command{
 		{name: "completion", alone: true, args: "bash|zsh|fish", short: "Print what makes a shell complete commands, runs, workflows and more", min: 1, max: 1,
-			long: completionHelp, make: func() options { return &completionOptions{} }},
-		{name: "__complete", hidden: true, rawArgs: true, make: func() options { return &completeOptions{} }},
-		{name: "help", alone: true, args: "[COMMAND]", short: "Explain a command", max: 2, make: func() options { return &helpOptions{} }},
-		{name: "version", alone: true, short: "Print the version", make: func() options { return &versionOptions{} }},
+			long: completionHelp, run: printCompletionScript},
+		{name: "__complete", hidden: true, rawArgs: true, run: printCompletions},
+		{name: "help", alone: true, args: "[COMMAND]", short: "Explain a command", max: 2, run: showHelp},
+		{name: "version", alone: true, short: "Print the version", run: printVersion},
 	}
 }
 

@@ -28,12 +28,8 @@ Elsewhere, switch it on with one of these:
 //go:embed completion
 var completionScripts embed.FS
 
-// completionOptions print the script for a shell.
-type completionOptions struct{}
-
-func (o *completionOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *completionOptions) run(_ context.Context, a *app, args []string) error {
+// printCompletionScript prints the script for a shell.
+func printCompletionScript(_ context.Context, a *app, args []string) error {
 	script, err := completionScripts.ReadFile("completion/" + args[0])
 	if err != nil {
 		return fmt.Errorf("there is no completion for %q: give bash, zsh or fish", args[0])
@@ -45,13 +41,9 @@ func (o *completionOptions) run(_ context.Context, a *app, args []string) error 
 // completionTime is how long a shell waits for what the mesh has.
 const completionTime = 250 * time.Millisecond
 
-// completeOptions print what fits at the end of a command line: a text and its meaning a line. The last word is the one that is being
+// printCompletions prints what fits at the end of a command line: a text and its meaning a line. The last word is the one that is being
 // typed, and may be empty.
-type completeOptions struct{}
-
-func (o *completeOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *completeOptions) run(ctx context.Context, a *app, args []string) error {
+func printCompletions(ctx context.Context, a *app, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, completionTime)
 	defer cancel()
 	a.stderr = io.Discard // it would stand in the middle of the line
@@ -192,7 +184,7 @@ func (c *completer) flags() *pflag.FlagSet {
 		return flagsBelow(strings.Join(c.words, " "))
 	}
 	own := newFlagSet(cmd.name)
-	cmd.make().AddFlags(own)
+	cmd.options().AddFlags(own)
 	own.AddFlagSet((&globalOptions{}).flags())
 	return own
 }

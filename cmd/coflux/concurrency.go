@@ -10,7 +10,6 @@ import (
 
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/suggest"
-	"github.com/spf13/pflag"
 )
 
 const concurrencySetHelp = `Sets how many executions that need a name may run at once in the workspace, or how many may start in a time. It counts instead of what
@@ -23,26 +22,11 @@ the code says, at once and until it is cleared. With 0, nothing starts that need
 
 Tasks say which names they need: @task(concurrency={"warehouse": 3}, rate={"api": "10/m"}).`
 
-// concurrencyListOptions list the limits of the workspace.
-type concurrencyListOptions struct{}
-
-func (o *concurrencyListOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *concurrencyListOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, id, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// listLimits lists the limits of the workspace.
+func listLimits(ctx context.Context, a *app, c *client.Client, id string, _ []string) error {
 	doc, err := c.Concurrency(ctx, id)
 	if err != nil {
 		return err
-	}
-	if a.json() {
-		return a.printJSON(doc.Raw)
-	}
-	if len(doc.Value) == 0 {
-		fmt.Fprintln(a.stdout, `No limits found. Tasks declare them: @task(concurrency={"warehouse": 3}).`)
-		return nil
 	}
 	rows := [][]string{{"Name", "Limit", "Running", "Waiting", "In the code", "Set"}}
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
@@ -66,7 +50,7 @@ func (o *concurrencyListOptions) run(ctx context.Context, a *app, _ []string) er
 		}
 		rows = append(rows, []string{printable(name), limit, strconv.Itoa(len(l.Running)), strconv.Itoa(l.Waiting), strings.Join(declared, ", "), set})
 	}
-	return a.table(rows)
+	return a.printList(doc.Raw, rows, `No limits found. Tasks declare them: @task(concurrency={"warehouse": 3}).`)
 }
 
 // boundText is how many may run at once, and start in a time.
@@ -84,12 +68,8 @@ func boundText(limit *int, rate *string) string {
 	return strings.Join(parts, " and ")
 }
 
-// concurrencySetOptions set a limit.
-type concurrencySetOptions struct{}
-
-func (o *concurrencySetOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *concurrencySetOptions) run(ctx context.Context, a *app, args []string) error {
+// setLimit sets a limit.
+func setLimit(ctx context.Context, a *app, args []string) error {
 	limit, err := strconv.Atoi(args[1])
 	rated := strings.Contains(args[1], "/") // the node says what is wrong with a rate
 	if !rated && (err != nil || limit < 0) {
@@ -116,11 +96,7 @@ func (o *concurrencySetOptions) run(ctx context.Context, a *app, args []string) 
 		return err
 	}
 	a.warnUnneeded(ctx, c, id, args[0])
-	if a.json() {
-		return a.printJSONValue(map[string]any{"name": args[0], "limit": limit})
-	}
-	_, err = fmt.Fprintf(a.stdout, "At most %d executions that need '%s' now run at once in workspace '%s'.\n", limit, printable(args[0]), printable(a.opts.workspace))
-	return err
+	return a.report(map[string]any{"name": args[0], "limit": limit}, "At most %d executions that need '%s' now run at once in workspace '%s'.\n", limit, printable(args[0]), printable(a.opts.workspace))
 }
 
 // warnUnneeded says that no task needs a name, which may be misspelt.
@@ -148,24 +124,12 @@ func (a *app) warnUnneeded(ctx context.Context, c *client.Client, workspace, nam
 	a.say("%s", text)
 }
 
-// concurrencyClearOptions take back what was set.
-type concurrencyClearOptions struct{}
-
-func (o *concurrencyClearOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *concurrencyClearOptions) run(ctx context.Context, a *app, args []string) error {
-	c, id, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// clearLimit takes back what was set.
+func clearLimit(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, submitPatience)
 	defer cancel()
 	if err := c.ClearConcurrency(ctx, id, args[0]); err != nil {
 		return err
 	}
-	if a.json() {
-		return a.printJSONValue(map[string]any{"name": args[0]})
-	}
-	_, err = fmt.Fprintf(a.stdout, "The limit of '%s' in workspace '%s' is again as the code declares it.\n", printable(args[0]), printable(a.opts.workspace))
-	return err
+	return a.report(map[string]any{"name": args[0]}, "The limit of '%s' in workspace '%s' is again as the code declares it.\n", printable(args[0]), printable(a.opts.workspace))
 }

@@ -14,8 +14,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/pflag"
-
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
@@ -123,12 +121,8 @@ If the token is for a single workspace, the commands use that one unless a flag,
 
 The token also says which mesh it is for: it is sent to no other server.`
 
-// loginOptions log in.
-type loginOptions struct{}
-
-func (o *loginOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *loginOptions) run(ctx context.Context, a *app, args []string) error {
+// login logs in.
+func login(ctx context.Context, a *app, args []string) error {
 	if slices.ContainsFunc(args, trust.InText) {
 		return errTokenShown
 	}
@@ -200,12 +194,8 @@ func (a *app) typedToken(ctx context.Context) (string, error) {
 var errTokenShown = &hintError{errors.New("do not write a token on the command line: every user of this machine can read it there, and the shell keeps it"),
 	"set COFLUX_TOKEN, or log in with 'coflux login', which asks for it; revoke this one with 'coflux tokens revoke' if others use the machine"}
 
-// logoutOptions forget a login.
-type logoutOptions struct{}
-
-func (o *logoutOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *logoutOptions) run(_ context.Context, a *app, args []string) error {
+// logout forgets a login.
+func logout(_ context.Context, a *app, args []string) error {
 	saved, err := a.readContexts()
 	if err != nil {
 		return err
@@ -224,19 +214,11 @@ func (o *logoutOptions) run(_ context.Context, a *app, args []string) error {
 	if err := a.writeContexts(saved); err != nil {
 		return err
 	}
-	if a.json() {
-		return a.printJSONValue(map[string]string{"context": name})
-	}
-	_, err = fmt.Fprintf(a.stdout, "Logged out of %s. The token itself is still valid; 'coflux tokens revoke' ends that.\n", printable(name))
-	return err
+	return a.report(map[string]string{"context": name}, "Logged out of %s. The token itself is still valid; 'coflux tokens revoke' ends that.\n", printable(name))
 }
 
-// contextsOptions list the logins, or switch to one.
-type contextsOptions struct{}
-
-func (o *contextsOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *contextsOptions) run(_ context.Context, a *app, args []string) error {
+// listOrSwitchContexts lists the logins, or switches to one.
+func listOrSwitchContexts(_ context.Context, a *app, args []string) error {
 	saved, err := a.readContexts()
 	if err != nil {
 		return err

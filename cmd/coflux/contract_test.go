@@ -20,7 +20,7 @@ func TestContractCommands(t *testing.T) {
 			if cmd == nil || len(rest) > 0 {
 				return nil, false
 			}
-			cmd.make().AddFlags(own)
+			cmd.options().AddFlags(own)
 		}
 		return contract.Flags((&globalOptions{}).flags(), own), true
 	})

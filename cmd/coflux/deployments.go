@@ -25,51 +25,55 @@ the current version when a node has imported it. Runs that have begun keep their
 const undeployHelp = `Removes a deployment from the workspace. Its workflows can no longer be submitted, the schedules and triggers in its code end, and the nodes delete its code.
 This is refused while unfinished runs need it. Finished runs keep their results.`
 
-// deploymentsOptions list what is deployed in the workspace.
-type deploymentsOptions struct{}
-
-func (o *deploymentsOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *deploymentsOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, id, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// listDeployments lists what is deployed in the workspace.
+func listDeployments(ctx context.Context, a *app, c *client.Client, id string, _ []string) error {
 	doc, err := c.Deployments(ctx, id)
 	if err != nil {
 		return err
 	}
-	if a.json() {
-		return a.printJSON(doc.Raw)
+	if err := a.printList(doc.Raw, deploymentRows(doc.Value), noDeployments); err != nil || a.json() {
+		return err
 	}
-	if len(doc.Value) == 0 {
-		a.note("Nothing is deployed in this workspace.")
-		return nil
-	}
-	rows := [][]string{{"Deployment", "Version", "Deployed", "By", "Size", "Executions", "Modules"}}
-	var troubles []string
+	var warnings []string
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
 		d := doc.Value[name]
-		for _, v := range d.Versions {
-			rows = append(rows, versionRow(name, d, v))
-		}
 		if d.TakenOver {
-			troubles = append(troubles, fmt.Sprintf("Another deployment has taken over from %s. New runs take these modules from %s: %s.", name, name, cmp.Or(strings.Join(d.Modules, ", "), "none")))
+			warnings = append(warnings, fmt.Sprintf("Another deployment has taken over from %s. New runs take these modules from %s: %s.", name, name, cmp.Or(strings.Join(d.Modules, ", "), "none")))
 		}
 		for _, node := range slices.Sorted(maps.Keys(d.Nodes)) {
 			if why := d.Nodes[node]; why != "" {
-				troubles = append(troubles, fmt.Sprintf("%s does not run version %d of %s yet: %s", node, d.Version, name, printable(why)))
+				warnings = append(warnings, fmt.Sprintf("%s does not run version %d of %s yet: %s", node, d.Version, name, printable(why)))
 			}
 		}
 		for _, reason := range d.Unmet {
-			troubles = append(troubles, waitsFor(reason))
+			warnings = append(warnings, waitsFor(reason))
 		}
 	}
-	if err := a.table(rows); err != nil || len(troubles) == 0 {
+	if len(warnings) > 0 {
+		a.note("\n%s", strings.Join(warnings, "\n"))
+	}
+	return nil
+}
+
+const noDeployments = "Nothing is deployed in this workspace."
+
+// inspectDeployment shows the versions of one deployment.
+func inspectDeployment(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
+	doc, err := c.Deployments(ctx, workspace)
+	if err != nil {
 		return err
 	}
-	a.note("\n%s", strings.Join(troubles, "\n"))
-	return nil
+	return a.printItem(args[0], doc.Raw, deploymentRows(doc.Value), noDeployments)
+}
+
+func deploymentRows(all map[string]client.Deployment) [][]string {
+	rows := [][]string{{"Deployment", "Version", "Deployed", "By", "Size", "Executions", "Modules"}}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		for _, v := range all[name].Versions {
+			rows = append(rows, versionRow(name, all[name], v))
+		}
+	}
+	return rows
 }
 
 func versionRow(name string, d client.Deployment, v client.DeploymentVersion) []string {
@@ -97,11 +101,7 @@ func (o *rollbackOptions) AddFlags(f *pflag.FlagSet) {
 	o.renameOptions.AddFlags(f)
 }
 
-func (o *rollbackOptions) run(ctx context.Context, a *app, args []string) error {
-	c, id, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
 	doc, err := c.Deployments(ctx, id)
 	if err != nil {
 		return err
@@ -118,23 +118,11 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, args []string) error 
 	if err != nil {
 		return err
 	}
-	if a.json() {
-		return a.printJSONValue(now)
-	}
-	_, err = fmt.Fprintf(a.stdout, "New runs use version %d of %s, which has the code of an older one.\n", now.Version, now.Name)
-	return err
+	return a.report(now, "New runs use version %d of %s, which has the code of an older one.\n", now.Version, now.Name)
 }
 
-// undeployOptions remove a deployment.
-type undeployOptions struct{}
-
-func (o *undeployOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *undeployOptions) run(ctx context.Context, a *app, args []string) error {
-	c, id, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// removeDeployment removes a deployment.
+func removeDeployment(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, submitPatience)
 	defer cancel()
 	ended, left, err := schedulesOf(ctx, c, id, args[0])

@@ -185,7 +185,7 @@ func checkCommand(args []string, sentence bool) error {
 		return errors.New("there is no such command")
 	}
 	flags := newFlagSet(c.name)
-	c.make().AddFlags(flags)
+	c.options().AddFlags(flags)
 	flags.AddFlagSet((&globalOptions{}).flags())
 	if err := flags.Parse(rest); err != nil || c.rawArgs {
 		return err

@@ -24,11 +24,7 @@ func (o *nodesDrainOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.wait, "wait", false, "wait until nothing runs there any more")
 }
 
-func (o *nodesDrainOptions) run(ctx context.Context, a *app, args []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+func (o *nodesDrainOptions) run(ctx context.Context, a *app, c *client.Client, args []string) error {
 	if err := c.DrainNode(ctx, args[0], false); err != nil {
 		return fmt.Errorf("failed to drain node %s: %w", args[0], err)
 	}
@@ -77,16 +73,8 @@ func busyText(d client.Drain) string {
 	return text + "."
 }
 
-// nodesBackOptions end a drain.
-type nodesBackOptions struct{}
-
-func (o *nodesBackOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *nodesBackOptions) run(ctx context.Context, a *app, args []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+// undrainNode ends a drain.
+func undrainNode(ctx context.Context, a *app, c *client.Client, args []string) error {
 	if err := c.DrainNode(ctx, args[0], true); err != nil {
 		return fmt.Errorf("failed to end the drain of node %s: %w", args[0], err)
 	}

@@ -36,7 +36,6 @@ func (o *elsewhereOptions) run(context.Context, *app, []string) error {
 type (
 	devOptions               struct{ elsewhereOptions }
 	benchOptions             struct{ elsewhereOptions }
-	nodeOptions              struct{ elsewhereOptions }
 	manifestsDiscoverOptions struct{ elsewhereOptions }
 	manifestsRegisterOptions struct{ elsewhereOptions }
 	backupRestoreOptions     struct{ elsewhereOptions }
@@ -49,3 +48,5 @@ type (
 func (o *backupSaveOptions) saveOffline(ctx context.Context, a *app, _ string) error {
 	return (&elsewhereOptions{}).run(ctx, a, nil)
 }
+
+var runNode runFunc = (&elsewhereOptions{}).run

@@ -14,7 +14,7 @@ func TestFlagsAgree(t *testing.T) {
 	takes := map[string]string{}
 	for _, c := range commands() {
 		own := newFlagSet(c.name)
-		c.make().AddFlags(own)
+		c.options().AddFlags(own)
 		own.VisitAll(func(f *pflag.Flag) {
 			word, _, _ := strings.Cut(c.name, " ")
 			for _, name := range []string{"--" + f.Name, "-" + f.Shorthand} {

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/spf13/pflag"
-
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
 )
 
@@ -91,18 +89,15 @@ func usageText(cmd *command, width int) string {
 	var b strings.Builder
 	b.WriteString("Usage:\n  " + flaghelp.Wrap(strings.Join(strings.Fields("coflux "+cmd.name+" "+cmd.args+" [flags]"), " "), width, 2, 6) + "\n")
 	own := newFlagSet(cmd.name)
-	cmd.make().AddFlags(own)
+	cmd.options().AddFlags(own)
 	if own.HasAvailableFlags() {
 		b.WriteString("\nFlags:\n" + flaghelp.Text(width, flaghelp.Shown(own)...))
 	}
 	return b.String()
 }
 
-type helpOptions struct{}
-
-func (o *helpOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *helpOptions) run(_ context.Context, a *app, args []string) error {
+// showHelp implements 'coflux help'.
+func showHelp(_ context.Context, a *app, args []string) error {
 	if len(args) == 0 || args[0] == "all" {
 		a.printHelp(nil)
 		return nil
@@ -117,7 +112,7 @@ func (o *helpOptions) run(_ context.Context, a *app, args []string) error {
 		return unknownCommand(args)
 	}
 	if cmd.rawArgs {
-		return cmd.make().run(context.Background(), a, []string{"--help"})
+		return cmd.options().run(context.Background(), a, []string{"--help"})
 	}
 	a.printHelp(cmd)
 	return nil

@@ -15,16 +15,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// historyOptions show how much is archived.
-type historyOptions struct{}
-
-func (o *historyOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *historyOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+// showHistory shows how much is archived.
+func showHistory(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	doc, err := c.History(ctx)
 	if err != nil {
 		return fmt.Errorf("failed to get history: %w", err)

@@ -27,11 +27,7 @@ func (o *inputsListOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.watch, "watch", false, "on a terminal, show them live until Ctrl-C")
 }
 
-func (o *inputsListOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+func (o *inputsListOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
 	prompts := map[string]string{} // by id
 	return a.showTable(ctx, o.watch, "No pending inputs.", func() ([][]string, []byte, error) {
 		doc, err := c.Inputs(ctx, workspace)
@@ -86,16 +82,8 @@ func (a *app) inputRows(ctx context.Context, c *client.Client, inputs map[string
 	return rows
 }
 
-// inputsInspectOptions show a question.
-type inputsInspectOptions struct{}
-
-func (o *inputsInspectOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *inputsInspectOptions) run(ctx context.Context, a *app, args []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+// inspectInput shows a question.
+func inspectInput(ctx context.Context, a *app, c *client.Client, args []string) error {
 	doc, err := c.Input(ctx, args[0])
 	if err != nil {
 		return err
@@ -186,12 +174,8 @@ shows. If the schema wants a text, 7 is a text, too. The command says what it ha
 answer, the first answer counts. Write "--" before an answer that begins with "-".
 `
 
-// inputsRespondOptions answer a question.
-type inputsRespondOptions struct{}
-
-func (o *inputsRespondOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *inputsRespondOptions) run(ctx context.Context, a *app, args []string) error {
+// respondToInput answers a question.
+func respondToInput(ctx context.Context, a *app, args []string) error {
 	var value json.RawMessage
 	err := a.endInput(ctx, args[0], "responded", func(ctx context.Context, c *client.Client) error {
 		doc, err := c.Input(ctx, args[0])
@@ -209,12 +193,8 @@ func (o *inputsRespondOptions) run(ctx context.Context, a *app, args []string) e
 	return err
 }
 
-// inputsDismissOptions end a question without an answer.
-type inputsDismissOptions struct{}
-
-func (o *inputsDismissOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *inputsDismissOptions) run(ctx context.Context, a *app, args []string) error {
+// dismissInput ends a question without an answer.
+func dismissInput(ctx context.Context, a *app, args []string) error {
 	return a.endInput(ctx, args[0], "dismissed", func(ctx context.Context, c *client.Client) error {
 		return c.DismissInput(ctx, args[0])
 	})
@@ -230,9 +210,5 @@ func (a *app) endInput(ctx context.Context, id, did string, end func(context.Con
 	if err := end(patient, c); err != nil {
 		return err
 	}
-	if a.json() {
-		return a.printJSONValue(map[string]bool{did: true})
-	}
-	_, err = fmt.Fprintf(a.stdout, "Input '%s' %s.\n", printable(id), did)
-	return err
+	return a.report(map[string]bool{did: true}, "Input '%s' %s.\n", printable(id), did)
 }

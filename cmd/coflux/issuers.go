@@ -39,11 +39,7 @@ func (o *issuersAddOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.keyset, "keys", "", "use the keys in `FILE` (JWKS) instead of asking the provider, for nodes that cannot reach it")
 }
 
-func (o *issuersAddOptions) run(ctx context.Context, a *app, args []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+func (o *issuersAddOptions) run(ctx context.Context, a *app, c *client.Client, args []string) error {
 	q := client.NewIssuer{URL: args[0], Audiences: o.audiences, ClientID: o.clientID}
 	for _, text := range o.grants {
 		g, err := parseGrant(text)
@@ -79,11 +75,7 @@ func (o *issuersAddOptions) run(ctx context.Context, a *app, args []string) erro
 }
 
 func (a *app) changedIssuer(text, url string) error {
-	if a.json() {
-		return a.printJSONValue(map[string]string{"url": url})
-	}
-	_, err := fmt.Fprintf(a.stdout, text, printable(url))
-	return err
+	return a.report(map[string]string{"url": url}, text, printable(url))
 }
 
 // parseGrant reads 'ROLE [in WORKSPACES] [if CLAIM=VALUE]'.
@@ -115,26 +107,11 @@ func grantText(g client.Grant) string {
 	return text
 }
 
-// issuersListOptions list the issuers.
-type issuersListOptions struct{}
-
-func (o *issuersListOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *issuersListOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+// listIssuers lists the issuers.
+func listIssuers(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	doc, err := c.Issuers(ctx)
 	if err != nil {
 		return err
-	}
-	if a.json() {
-		return a.printJSON(doc.Raw)
-	}
-	if len(doc.Value) == 0 {
-		fmt.Fprintln(a.stdout, "No issuers found. 'coflux help issuers add' has examples.")
-		return nil
 	}
 	rows := [][]string{{"URL", "Client", "Audiences", "Grants"}}
 	for _, i := range doc.Value {
@@ -147,19 +124,11 @@ func (o *issuersListOptions) run(ctx context.Context, a *app, _ []string) error 
 		}
 		rows = append(rows, []string{i.URL, login, strings.Join(i.Audiences, ", "), strings.Join(grants, "; ")})
 	}
-	return a.table(rows)
+	return a.printList(doc.Raw, rows, "No issuers found. 'coflux help issuers add' has examples.")
 }
 
-// issuersRemoveOptions remove an issuer.
-type issuersRemoveOptions struct{}
-
-func (o *issuersRemoveOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *issuersRemoveOptions) run(ctx context.Context, a *app, args []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+// removeIssuer removes an issuer.
+func removeIssuer(ctx context.Context, a *app, c *client.Client, args []string) error {
 	if err := c.RemoveIssuer(ctx, args[0]); err != nil {
 		return err
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spf13/pflag"
+	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 const nodesLostHelp = `Work on a node that is out of contact goes on there, and its result counts when the node is back. For up to an hour, nothing is started
@@ -14,16 +14,8 @@ elsewhere if its retries or its durable workflow ask for that. If the machine is
 
 The command refuses a node that is in contact. Use the name that 'coflux nodes' shows.`
 
-// nodesLostOptions state that a machine is off.
-type nodesLostOptions struct{}
-
-func (o *nodesLostOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *nodesLostOptions) run(ctx context.Context, a *app, args []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+// declareNodeLost declares that a machine is off.
+func declareNodeLost(ctx context.Context, a *app, c *client.Client, args []string) error {
 	if err := c.LoseNode(ctx, args[0]); err != nil {
 		return fmt.Errorf("failed to declare node %s lost: %w", args[0], err)
 	}
@@ -37,12 +29,8 @@ func (o *nodesLostOptions) run(ctx context.Context, a *app, args []string) error
 const nodesLeaseHelp = `This holds for the whole mesh, for work that begins later and that is not started again after a loss. The default is an hour. Tasks
 with @task(lease=...) keep their own time.`
 
-// nodesLeaseOptions change the lease of the mesh.
-type nodesLeaseOptions struct{}
-
-func (o *nodesLeaseOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *nodesLeaseOptions) run(ctx context.Context, a *app, args []string) error {
+// setLease changes the lease of the mesh.
+func setLease(ctx context.Context, a *app, args []string) error {
 	lease, err := time.ParseDuration(args[0])
 	if err != nil {
 		return fmt.Errorf("%q is not a duration: write 30m or 2h", args[0])

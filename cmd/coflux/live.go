@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"time"
 )
 
@@ -21,13 +20,8 @@ func (a *app) showTable(ctx context.Context, watch bool, empty string, read func
 			return nil
 		case err != nil:
 			return err
-		case a.json():
-			return a.printJSON(raw)
-		case !live && len(rows) < 2:
-			fmt.Fprintln(a.stdout, empty)
-			return nil
 		case !live:
-			return a.table(rows)
+			return a.printList(raw, rows, empty)
 		}
 		lines := []line{{{dim, empty}}}
 		if len(rows) > 1 {

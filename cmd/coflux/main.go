@@ -80,7 +80,7 @@ func (a *app) dispatch(ctx context.Context, args []string) error {
 			return &usageError{nil, err.Error()}
 		}
 		if a.opts.version {
-			return (&versionOptions{}).run(ctx, a, nil)
+			return printVersion(ctx, a, nil)
 		}
 		if a.opts.help {
 			a.printHelp(nil)
@@ -102,7 +102,7 @@ func (a *app) dispatch(ctx context.Context, args []string) error {
 		return unknownCommand(words)
 	}
 	flags := newFlagSet(cmd.name)
-	opts := cmd.make()
+	opts := cmd.options()
 	opts.AddFlags(flags)
 	flags.AddFlagSet(globals)
 	if cmd.rawArgs {
@@ -118,7 +118,7 @@ func (a *app) dispatch(ctx context.Context, args []string) error {
 		}
 	})
 	if a.opts.version {
-		return (&versionOptions{}).run(ctx, a, nil)
+		return printVersion(ctx, a, nil)
 	}
 	if a.opts.help && noun != "" {
 		a.printGroup(noun)
@@ -171,7 +171,7 @@ func flagsBelow(word string) *pflag.FlagSet {
 			continue
 		}
 		own := newFlagSet(c.name)
-		c.make().AddFlags(own)
+		c.options().AddFlags(own)
 		own.VisitAll(func(f *pflag.Flag) {
 			if all.Lookup(f.Name) != nil {
 				return

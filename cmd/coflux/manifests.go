@@ -19,11 +19,7 @@ func (o *manifestsInspectOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.watch, "watch", false, "on a terminal, show them live until Ctrl-C")
 }
 
-func (o *manifestsInspectOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+func (o *manifestsInspectOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
 	live := o.watch && a.stdoutTTY && !a.json()
 	s := a.newScreen()
 	for {
@@ -92,16 +88,8 @@ func parameterNames(m client.Definition) string {
 	return strings.Join(names, ", ")
 }
 
-// manifestsArchiveOptions make the mesh forget a module's workflows.
-type manifestsArchiveOptions struct{}
-
-func (o *manifestsArchiveOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *manifestsArchiveOptions) run(ctx context.Context, a *app, args []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// archiveManifest makes the mesh forget a module's workflows.
+func archiveManifest(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, submitPatience)
 	defer cancel()
 	if err := c.ArchiveModule(ctx, workspace, args[0]); err != nil {

@@ -19,7 +19,7 @@ func TestNegativeNumbersAreArguments(t *testing.T) {
 	} {
 		cmd := findCommand([]string{"submit"}, nil)
 		flags := newFlagSet(cmd.name)
-		cmd.make().AddFlags(flags)
+		cmd.options().AddFlags(flags)
 		flags.AddFlagSet((&globalOptions{}).flags())
 		args, err := cmd.parse(flags, strings.Fields(c.words))
 		if err != nil || !slices.Equal(args, strings.Fields(c.args)) || flags.Lookup("priority").Value.String() != c.priority || flags.Lookup("workspace").Value.String() != c.workspace {

@@ -34,11 +34,7 @@ func (o *nodesRemoveOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.cancel, "cancel", false, "end the removal, and let the node stay")
 }
 
-func (o *nodesRemoveOptions) run(ctx context.Context, a *app, args []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, args []string) error {
 	if o.cancel {
 		return o.keep(ctx, a, c, args[0])
 	}
@@ -46,6 +42,7 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, args []string) err
 	node, begun, said := args[0], false, ""
 	for {
 		var doc client.Document[client.Removal]
+		var err error
 		if begun {
 			doc, err = c.RemovalOf(ctx, node)
 		} else {

@@ -21,11 +21,7 @@ func (o *nodesOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.all, "all", false, "list also the nodes without a vote that have been away for a day")
 }
 
-func (o *nodesOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+func (o *nodesOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	doc, err := c.Nodes(ctx)
 	if err != nil {
 		return fmt.Errorf("failed to list nodes: %w", err)
@@ -37,50 +33,7 @@ func (o *nodesOptions) run(ctx context.Context, a *app, _ []string) error {
 	if !o.all {
 		doc.Value.Nodes = slices.DeleteFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Past })
 	}
-	var silent []string
-	rows := [][]string{{"Name", "Address", "Role", "State", "Version", "Slots", "Resources", "Modules"}}
-	for _, n := range doc.Value.Nodes {
-		delete(n.Provides, "node") // every node has this one, with its name
-	}
-	tagged := slices.ContainsFunc(doc.Value.Nodes, func(n client.Node) bool { return len(n.Provides) > 0 })
-	if tagged {
-		rows[0] = append(rows[0], "Tags")
-	}
-	measured := a.stdoutTTY && slices.ContainsFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Machine != nil }) // scripts take the last column for that of the modules
-	if measured {
-		rows[0] = append(rows[0], "Machine")
-	}
-	for _, n := range doc.Value.Nodes {
-		name := n.Name
-		if n.Self {
-			name += " *"
-		}
-		state := n.State
-		if n.DiskFull {
-			state += ", disk full"
-		}
-		switch {
-		case n.Leaving != "":
-			state += ", leaving"
-		case n.Draining:
-			state += ", stopping"
-		}
-		if _, drained := doc.Value.Drains[n.Name]; drained {
-			state += ", drained"
-		}
-		if n.SilentSince != nil {
-			state += ", " + outOfContact(*n.SilentSince)
-			silent = append(silent, n.Name)
-		}
-		rows = append(rows, []string{name, n.HTTP, n.Role, state, n.Version, slotsText(n), resourcesText(n), modulesText(n)})
-		if tagged {
-			rows[len(rows)-1] = append(rows[len(rows)-1], tagsText(n.Provides))
-		}
-		if measured {
-			rows[len(rows)-1] = append(rows[len(rows)-1], machineText(n.Machine))
-		}
-	}
-	if err := a.table(rows); err != nil {
+	if err := a.table(nodeRows(doc.Value, a.stdoutTTY)); err != nil {
 		return err
 	}
 	if left := listed - len(doc.Value.Nodes); left > 0 {
@@ -97,8 +50,8 @@ func (o *nodesOptions) run(ctx context.Context, a *app, _ []string) error {
 	for _, f := range doc.Value.Faults {
 		a.note("  since %s: %s", time.UnixMilli(f.Since).Format(time.DateTime), f.Text)
 	}
-	if len(silent) > 0 {
-		a.say("what runs on a node that is out of contact goes on there; if its machine is off, say so: coflux nodes lost %s", silent[0])
+	if i := slices.IndexFunc(doc.Value.Nodes, func(n client.Node) bool { return n.SilentSince != nil }); i >= 0 {
+		a.say("what runs on a node that is out of contact goes on there; if its machine is off, say so: coflux nodes lost %s", doc.Value.Nodes[i].Name)
 	}
 	if doc.Value.Paused {
 		a.say("paused: this mesh was recovered or restored, and nothing starts before 'coflux resume'")
@@ -113,6 +66,66 @@ func (o *nodesOptions) run(ctx context.Context, a *app, _ []string) error {
 		a.say("no quorum: this node does not hear from a majority of the voters")
 	}
 	return nil
+}
+
+// nodesInspectOptions show one node.
+type nodesInspectOptions struct{ nodesOptions }
+
+func (o *nodesInspectOptions) run(ctx context.Context, a *app, c *client.Client, args []string) error {
+	doc, err := c.Nodes(ctx)
+	if err != nil {
+		return fmt.Errorf("failed to list nodes: %w", err)
+	}
+	if !o.all {
+		doc.Value.Nodes = slices.DeleteFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Past })
+	}
+	return a.printItem(args[0], doc.Raw, nodeRows(doc.Value, a.stdoutTTY), "")
+}
+
+// nodeRows returns the table of nodes. It removes the tag "node" from the nodes.
+func nodeRows(mesh client.Nodes, terminal bool) [][]string {
+	rows := [][]string{{"Name", "Address", "Role", "State", "Version", "Slots", "Resources", "Modules"}}
+	for _, n := range mesh.Nodes {
+		delete(n.Provides, "node") // every node has this one, with its name
+	}
+	tagged := slices.ContainsFunc(mesh.Nodes, func(n client.Node) bool { return len(n.Provides) > 0 })
+	if tagged {
+		rows[0] = append(rows[0], "Tags")
+	}
+	measured := terminal && slices.ContainsFunc(mesh.Nodes, func(n client.Node) bool { return n.Machine != nil }) // scripts take the last column for that of the modules
+	if measured {
+		rows[0] = append(rows[0], "Machine")
+	}
+	for _, n := range mesh.Nodes {
+		name := n.Name
+		if n.Self {
+			name += " *"
+		}
+		state := n.State
+		if n.DiskFull {
+			state += ", disk full"
+		}
+		switch {
+		case n.Leaving != "":
+			state += ", leaving"
+		case n.Draining:
+			state += ", stopping"
+		}
+		if _, drained := mesh.Drains[n.Name]; drained {
+			state += ", drained"
+		}
+		if n.SilentSince != nil {
+			state += ", " + outOfContact(*n.SilentSince)
+		}
+		rows = append(rows, []string{name, n.HTTP, n.Role, state, n.Version, slotsText(n), resourcesText(n), modulesText(n)})
+		if tagged {
+			rows[len(rows)-1] = append(rows[len(rows)-1], tagsText(n.Provides))
+		}
+		if measured {
+			rows[len(rows)-1] = append(rows[len(rows)-1], machineText(n.Machine))
+		}
+	}
+	return rows
 }
 
 // printStanding says which nodes are drained or being removed, and how many losses the mesh survives.

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -19,16 +17,8 @@ the time, and the order of results in asyncio. When it resumes, it observes the 
 command lists those records, oldest first. Without a step, it shows those of the workflow.
 `
 
-// runsObservationsOptions show what a durable step replays.
-type runsObservationsOptions struct{}
-
-func (*runsObservationsOptions) AddFlags(*pflag.FlagSet) {}
-
-func (*runsObservationsOptions) run(ctx context.Context, a *app, args []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// listObservations shows what a durable step replays.
+func listObservations(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
 	e, err := a.runOrStepOf(ctx, c, workspace, args[0])
 	if err != nil {
 		return err

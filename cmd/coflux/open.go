@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -22,16 +20,8 @@ by ssh, it prints the address.
   coflux open shop.flows/report
 `
 
-// openOptions open a page in the browser.
-type openOptions struct{}
-
-func (o *openOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *openOptions) run(ctx context.Context, a *app, args []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// openPage opens a page in the browser.
+func openPage(ctx context.Context, a *app, c *client.Client, workspace string, args []string) (err error) {
 	address := a.page(c, "runs")
 	if len(args) > 0 {
 		if address, err = a.pageAbout(ctx, c, workspace, args[0]); err != nil {

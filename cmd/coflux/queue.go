@@ -21,11 +21,7 @@ func (o *queueOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.noWatch, "no-watch", false, "print the queue once. Without this flag, a terminal shows it live until Ctrl-C")
 }
 
-func (o *queueOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+func (o *queueOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
 	read := func() ([][]string, []byte, error) {
 		workspaces, err := c.Workspaces(ctx)
 		if err != nil {

@@ -58,7 +58,7 @@ func TestReference(t *testing.T) {
 				out.WriteString("\n" + reference.Prose(c.long))
 			}
 			own := newFlagSet(c.name)
-			c.make().AddFlags(own)
+			c.options().AddFlags(own)
 			if own.HasAvailableFlags() {
 				out.WriteString("\n" + reference.Flags(flaghelp.Shown(own)))
 			}

@@ -4,22 +4,14 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/spf13/pflag"
+	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 const resumeHelp = `A mesh that was recovered from one of its nodes, or restored from a backup, is paused: runs can be submitted and read, but nothing
 starts, because work of the old mesh would run again. Look at 'coflux queue', cancel what must not run, and then resume.`
 
-// resumeOptions end the pause of a recovered or restored mesh.
-type resumeOptions struct{}
-
-func (o *resumeOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *resumeOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+// resumeMesh ends the pause of a recovered or restored mesh.
+func resumeMesh(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	if err := c.Resume(ctx); err != nil {
 		return fmt.Errorf("failed to resume: %w", err)
 	}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/spf13/pflag"
-
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -16,16 +14,8 @@ old one. First switch the machine off and remove it with 'coflux nodes remove'. 
 Join tokens and the first admin token end with the old secret. Other tokens stay valid. A machine with the old secret could still pretend to be a
 node and be sent such a token, so make new tokens and revoke the old ones. Also change the secrets of workspaces, which the machine knew.`
 
-// rotateSecretOptions replace the secret of the mesh.
-type rotateSecretOptions struct{}
-
-func (o *rotateSecretOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *rotateSecretOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+// rotateSecret replaces the secret of the mesh.
+func rotateSecret(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	admin, err := c.RotateSecret(ctx)
 	if err != nil {
 		return fmt.Errorf("the mesh has no new secret yet: %w", err)

@@ -213,12 +213,8 @@ func (e execution) find(doc *client.Run) (*client.Execution, error) {
 	return x, nil
 }
 
-// runsResultOptions print a result.
-type runsResultOptions struct{}
-
-func (o *runsResultOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *runsResultOptions) run(ctx context.Context, a *app, args []string) error {
+// showResult prints a result.
+func showResult(ctx context.Context, a *app, args []string) error {
 	e, err := parseExecution(args[0])
 	if err != nil {
 		return err

@@ -31,16 +31,8 @@ goes on, and one that comes twice counts once. It also takes words that count wo
   coflux schedules create close shop.flows/close --cron 'last working day at 18:00' --calendar bank
 `
 
-// schedulesListOptions list the schedules.
-type schedulesListOptions struct{}
-
-func (o *schedulesListOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *schedulesListOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// listSchedules lists the schedules.
+func listSchedules(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
 	doc, err := c.Schedules(ctx, workspace)
 	if err != nil {
 		return fmt.Errorf("failed to get schedules: %w", err)
@@ -158,16 +150,8 @@ func outcomeTexts(o client.ScheduleOutcome) (run, status string) {
 	return *o.RunID, *o.Status
 }
 
-// schedulesInspectOptions show one schedule.
-type schedulesInspectOptions struct{}
-
-func (o *schedulesInspectOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *schedulesInspectOptions) run(ctx context.Context, a *app, args []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// inspectSchedule shows one schedule.
+func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
 	doc, err := c.Schedule(ctx, workspace, args[0])
 	if err != nil {
 		return fmt.Errorf("failed to get schedules: %w", err)
@@ -387,12 +371,8 @@ func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client,
 	return err
 }
 
-// schedulesNextOptions list due times.
-type schedulesNextOptions struct{}
-
-func (o *schedulesNextOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *schedulesNextOptions) run(ctx context.Context, a *app, args []string) error {
+// listDueTimes lists due times.
+func listDueTimes(ctx context.Context, a *app, args []string) error {
 	count := 10
 	if len(args) > 1 {
 		n, err := strconv.Atoi(args[1])
@@ -418,16 +398,8 @@ func (o *schedulesNextOptions) run(ctx context.Context, a *app, args []string) e
 	return nil
 }
 
-// schedulesRunOptions start a run of a schedule.
-type schedulesRunOptions struct{}
-
-func (o *schedulesRunOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *schedulesRunOptions) run(ctx context.Context, a *app, args []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// runSchedule starts a run of a schedule.
+func runSchedule(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, submitPatience)
 	defer cancel()
 	run, err := c.RunSchedule(ctx, workspace, args[0])
@@ -445,31 +417,14 @@ func (o *schedulesRunOptions) run(ctx context.Context, a *app, args []string) er
 	return err
 }
 
-// scheduleChange does one thing to a schedule.
-type scheduleChange struct {
-	did    string
-	change func(c *client.Client, ctx context.Context, workspace, name string) error
-}
-
-func changeSchedule(did string, change func(*client.Client, context.Context, string, string) error) options {
-	return &scheduleChange{did, change}
-}
-
-func (o *scheduleChange) AddFlags(*pflag.FlagSet) {}
-
-func (o *scheduleChange) run(ctx context.Context, a *app, args []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
-	defer cancel()
-	if err := o.change(c, ctx, workspace, args[0]); err != nil {
-		return err
-	}
-	if a.json() {
-		return a.printJSONValue(map[string]string{"name": args[0]})
-	}
-	_, err = fmt.Fprintf(a.stdout, "%s schedule '%s'.\n", o.did, printable(args[0]))
-	return err
+// changeSchedule returns a command that applies one change to a schedule.
+func changeSchedule(did string, change func(*client.Client, context.Context, string, string) error) runFunc {
+	return inWorkspace(func(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
+		ctx, cancel := context.WithTimeout(ctx, submitPatience)
+		defer cancel()
+		if err := change(c, ctx, workspace, args[0]); err != nil {
+			return err
+		}
+		return a.report(map[string]string{"name": args[0]}, "%s schedule '%s'.\n", did, printable(args[0]))
+	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
+	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
@@ -130,23 +131,11 @@ func readPassword(ctx context.Context) (line []byte, err error) {
 
 // changedSecret says what was done.
 func (a *app) changedSecret(did, name string) error {
-	if a.json() {
-		return a.printJSONValue(map[string]string{"name": name})
-	}
-	_, err := fmt.Fprintf(a.stdout, "%s secret %s in workspace '%s'.\n", did, name, printable(a.opts.workspace))
-	return err
+	return a.report(map[string]string{"name": name}, "%s secret %s in workspace '%s'.\n", did, name, printable(a.opts.workspace))
 }
 
-// secretsListOptions list the names of the workspace's secrets.
-type secretsListOptions struct{}
-
-func (o *secretsListOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *secretsListOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, id, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// listSecrets lists the names of the workspace's secrets.
+func listSecrets(ctx context.Context, a *app, c *client.Client, id string, _ []string) error {
 	doc, err := c.Secrets(ctx, id)
 	if err != nil {
 		return err
@@ -181,16 +170,8 @@ func (o *secretsListOptions) run(ctx context.Context, a *app, _ []string) error 
 	return a.table(rows)
 }
 
-// secretsDeleteOptions forget a secret of the workspace that the settings name.
-type secretsDeleteOptions struct{}
-
-func (o *secretsDeleteOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *secretsDeleteOptions) run(ctx context.Context, a *app, args []string) error {
-	c, id, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// deleteSecret forgets a secret of the workspace that the settings name.
+func deleteSecret(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, submitPatience)
 	defer cancel()
 	if err := c.DeleteSecret(ctx, id, args[0]); err != nil {

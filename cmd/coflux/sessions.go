@@ -19,11 +19,7 @@ func (o *sessionsListOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.watch, "watch", false, "on a terminal, show them live until Ctrl-C")
 }
 
-func (o *sessionsListOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+func (o *sessionsListOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
 	return a.showTable(ctx, o.watch, "No active sessions.", func() ([][]string, []byte, error) {
 		doc, err := c.Sessions(ctx, workspace)
 		if err != nil {

@@ -32,9 +32,6 @@ const (
 
 // table prints rows in columns; the first row is the head. A terminal gets what fits, anything else gets all.
 func (a *app) table(rows [][]string) error {
-	if a.only != "" {
-		return a.showOne(rows)
-	}
 	room := 0
 	if a.stdoutTTY {
 		room, _ = a.size()

@@ -26,33 +26,33 @@ const tokensHelp = `A token gives a person or a program access to the mesh. Its 
 It may be confined to workspaces: NAME is one, PREFIX/* are those below a prefix. A new token cannot allow more than yours. The mesh keeps only a
 hash of the token, so it is shown once; give it to programs in COFLUX_TOKEN.`
 
-// tokensListOptions list the tokens that give access.
-type tokensListOptions struct{}
-
-func (o *tokensListOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *tokensListOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+// listTokens lists the tokens that give access.
+func listTokens(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	doc, err := c.Tokens(ctx)
 	if err != nil {
 		return err
 	}
-	if a.json() {
-		return a.printJSON(doc.Raw)
+	return a.printList(doc.Raw, tokenRows(doc.Value), noTokens)
+}
+
+const noTokens = "No tokens found."
+
+// inspectToken shows one token.
+func inspectToken(ctx context.Context, a *app, c *client.Client, args []string) error {
+	doc, err := c.Tokens(ctx)
+	if err != nil {
+		return err
 	}
-	if len(doc.Value) == 0 {
-		fmt.Fprintln(a.stdout, "No tokens found.")
-		return nil
-	}
+	return a.printItem(args[0], doc.Raw, tokenRows(doc.Value), noTokens)
+}
+
+func tokenRows(tokens map[string]client.Token) [][]string {
 	rows := [][]string{{"ID", "Name", "Role", "Workspaces", "Created", "Expires"}}
-	ids := slices.SortedFunc(maps.Keys(doc.Value), func(x, y string) int {
-		return int(doc.Value[x].CreatedAt - doc.Value[y].CreatedAt)
+	ids := slices.SortedFunc(maps.Keys(tokens), func(x, y string) int {
+		return int(tokens[x].CreatedAt - tokens[y].CreatedAt)
 	})
 	for _, id := range ids {
-		t := doc.Value[id]
+		t := tokens[id]
 		name, expires := "", "never"
 		if t.Name != nil {
 			name = *t.Name
@@ -62,7 +62,7 @@ func (o *tokensListOptions) run(ctx context.Context, a *app, _ []string) error {
 		}
 		rows = append(rows, []string{id, name, t.Role, workspacesText(t), dayText(t.CreatedAt), expires})
 	}
-	return a.table(rows)
+	return rows
 }
 
 func dayText(seconds int64) string { return time.Unix(seconds, 0).Format("2006-01-02 15:04") }
@@ -91,11 +91,7 @@ func (o *tokensCreateOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.expires, "expires", "", "end its access at `TIME`: in 90d or 12h, or on 2027-01-31 (default: never)")
 }
 
-func (o *tokensCreateOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+func (o *tokensCreateOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	q := client.NewToken{Name: o.name, Role: o.role, Workspaces: o.workspaces}
 	if o.expires != "" {
 		at, err := futureOf(o.expires, a.now())
@@ -116,12 +112,8 @@ func (o *tokensCreateOptions) run(ctx context.Context, a *app, _ []string) error
 	return err
 }
 
-// tokensRevokeOptions revoke a token.
-type tokensRevokeOptions struct{}
-
-func (o *tokensRevokeOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *tokensRevokeOptions) run(ctx context.Context, a *app, args []string) error {
+// revokeToken revokes a token.
+func revokeToken(ctx context.Context, a *app, args []string) error {
 	if strings.HasPrefix(args[0], "cflx_") {
 		return &hintError{errors.New("this is the token itself: give its id"), "'coflux tokens list' shows the ids; everybody on this machine could read that token just now"}
 	}
@@ -132,9 +124,5 @@ func (o *tokensRevokeOptions) run(ctx context.Context, a *app, args []string) er
 	if err := c.RevokeToken(ctx, args[0]); err != nil {
 		return err
 	}
-	if a.json() {
-		return a.printJSONValue(map[string]string{"id": args[0]})
-	}
-	_, err = fmt.Fprintf(a.stdout, "Token '%s' has been revoked.\n", printable(args[0]))
-	return err
+	return a.report(map[string]string{"id": args[0]}, "Token '%s' has been revoked.\n", printable(args[0]))
 }

@@ -10,8 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/spf13/pflag"
-
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -30,33 +28,22 @@ see how much that is.
 
 // triggerCommands are about what starts workflows when something happens.
 func triggerCommands() []command {
-	change := func(verb, did string) func() options {
-		return func() options { return &triggerChange{verb: verb, did: did} }
-	}
 	return []command{
-		{name: "triggers list", short: "List the triggers: what each watches, and how its latest poll went", long: triggersHelp, make: func() options { return &triggersListOptions{} }},
-		{name: "triggers inspect", args: "TRIGGER", short: "Show a trigger, what it waits for, and its latest and failed runs", min: 1, max: 1, make: func() options { return &triggersInspectOptions{} }},
-		{name: "triggers test", args: "TRIGGER", short: "Show what a trigger would find now, and start nothing", min: 1, max: 1, make: func() options { return &triggersTestOptions{} }},
-		{name: "triggers poll", args: "TRIGGER", short: "Poll a trigger now, and start runs for what it finds", min: 1, max: 1, make: change("look", "Requested a poll of")},
-		{name: "triggers look", args: "TRIGGER", short: "The same as 'triggers poll'", min: 1, max: 1, hidden: true, make: change("look", "Requested a poll of")},
-		{name: "triggers pause", args: "TRIGGER...", short: "Pause triggers, so that they neither poll nor start runs", min: 1, max: -1, make: change("pause", "Paused")},
-		{name: "triggers resume", args: "TRIGGER...", short: "Start triggers that are paused", min: 1, max: -1, make: change("resume", "Resumed")},
-		{name: "triggers start", args: "TRIGGER...", short: "The same as 'triggers resume'", min: 1, max: -1, hidden: true, make: change("resume", "Resumed")},
+		{name: "triggers list", short: "List the triggers: what each watches, and how its latest poll went", long: triggersHelp, run: inWorkspace(listTriggers)},
+		{name: "triggers inspect", args: "TRIGGER", short: "Show a trigger, what it waits for, and its latest and failed runs", min: 1, max: 1, run: inspectTrigger},
+		{name: "triggers test", args: "TRIGGER", short: "Show what a trigger would find now, and start nothing", min: 1, max: 1, run: testTrigger},
+		{name: "triggers poll", args: "TRIGGER", short: "Poll a trigger now, and start runs for what it finds", min: 1, max: 1, run: changeTriggers("look", "Requested a poll of")},
+		{name: "triggers look", args: "TRIGGER", short: "The same as 'triggers poll'", min: 1, max: 1, hidden: true, run: changeTriggers("look", "Requested a poll of")},
+		{name: "triggers pause", args: "TRIGGER...", short: "Pause triggers, so that they neither poll nor start runs", min: 1, max: -1, run: changeTriggers("pause", "Paused")},
+		{name: "triggers resume", args: "TRIGGER...", short: "Start triggers that are paused", min: 1, max: -1, run: changeTriggers("resume", "Resumed")},
+		{name: "triggers start", args: "TRIGGER...", short: "The same as 'triggers resume'", min: 1, max: -1, hidden: true, run: changeTriggers("resume", "Resumed")},
 		{name: "triggers forget", args: "TRIGGER", short: "Clear the state of a trigger, so that everything is new to it", long: forgetHelp, min: 1, max: 1,
-			make: change("forget", "Cleared the state of")},
+			run: changeTriggers("forget", "Cleared the state of")},
 	}
 }
 
-// triggersListOptions list the triggers.
-type triggersListOptions struct{}
-
-func (o *triggersListOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *triggersListOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// listTriggers lists the triggers.
+func listTriggers(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
 	doc, err := c.Triggers(ctx, workspace, "")
 	if err != nil {
 		return fmt.Errorf("failed to get triggers: %w", err)
@@ -143,12 +130,8 @@ func (a *app) triggerOf(ctx context.Context, word string) (c *client.Client, wor
 	return nil, "", "", err
 }
 
-// triggersInspectOptions show one trigger.
-type triggersInspectOptions struct{}
-
-func (o *triggersInspectOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *triggersInspectOptions) run(ctx context.Context, a *app, args []string) error {
+// inspectTrigger shows one trigger.
+func inspectTrigger(ctx context.Context, a *app, args []string) error {
 	c, workspace, name, err := a.triggerOf(ctx, args[0])
 	if err != nil {
 		return err
@@ -279,12 +262,8 @@ func (a *app) printOutput(look client.Look) {
 	}
 }
 
-// triggersTestOptions show what a trigger would find.
-type triggersTestOptions struct{}
-
-func (o *triggersTestOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *triggersTestOptions) run(ctx context.Context, a *app, args []string) error {
+// testTrigger shows what a trigger would find.
+func testTrigger(ctx context.Context, a *app, args []string) error {
 	c, workspace, name, err := a.triggerOf(ctx, args[0])
 	if err != nil {
 		return err
@@ -332,35 +311,29 @@ func (a *app) printTrial(look client.Look) {
 	a.printOutput(look)
 }
 
-// triggerChange does one thing to a trigger.
-type triggerChange struct{ verb, did string }
-
-func (o *triggerChange) AddFlags(*pflag.FlagSet) {}
-
-func (o *triggerChange) run(ctx context.Context, a *app, args []string) error {
-	for _, word := range args {
-		if err := o.change(ctx, a, word); err != nil {
-			return err
+// changeTriggers returns a command that applies one change to each trigger in its arguments.
+func changeTriggers(verb, did string) runFunc {
+	return func(ctx context.Context, a *app, args []string) error {
+		for _, word := range args {
+			if err := a.changeTrigger(ctx, verb, did, word); err != nil {
+				return err
+			}
 		}
+		return nil
 	}
-	return nil
 }
 
-func (o *triggerChange) change(ctx context.Context, a *app, word string) error {
+func (a *app) changeTrigger(ctx context.Context, verb, did, word string) error {
 	c, workspace, name, err := a.triggerOf(ctx, word)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, submitPatience)
 	defer cancel()
-	if err := c.ChangeTrigger(ctx, o.verb, workspace, name); err != nil {
+	if err := c.ChangeTrigger(ctx, verb, workspace, name); err != nil {
 		return err
 	}
-	if a.json() {
-		return a.printJSONValue(map[string]string{"name": name})
-	}
-	_, err = fmt.Fprintf(a.stdout, "%s trigger '%s'.\n", o.did, printable(name))
-	return err
+	return a.report(map[string]string{"name": name}, "%s trigger '%s'.\n", did, printable(name))
 }
 
 func readTriggers(ctx context.Context, _ *completer, from *client.Client, workspace string) []candidate {

@@ -153,13 +153,11 @@ func (o *webhooksRenewOptions) run(ctx context.Context, a *app, args []string) e
 	return a.changeWebhook(ctx, "renew", "Renewed", args[0], fields)
 }
 
-// webhookChange is a command that needs only the name.
-type webhookChange struct{ how, did string }
-
-func (o *webhookChange) AddFlags(*pflag.FlagSet) {}
-
-func (o *webhookChange) run(ctx context.Context, a *app, args []string) error {
-	return a.changeWebhook(ctx, o.how, o.did, args[0], nil)
+// webhookChange returns a command that takes only the name of a webhook.
+func webhookChange(how, did string) runFunc {
+	return func(ctx context.Context, a *app, args []string) error {
+		return a.changeWebhook(ctx, how, did, args[0], nil)
+	}
 }
 
 func (a *app) changeWebhook(ctx context.Context, how, did, name string, fields map[string]any) error {
@@ -199,27 +197,22 @@ func (a *app) changeWebhook(ctx context.Context, how, did, name string, fields m
 	return err
 }
 
-// webhooksListOptions list the webhooks of the workspace.
-type webhooksListOptions struct{}
-
-func (o *webhooksListOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *webhooksListOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, workspace, err := a.workspace(ctx)
+// listWebhooks lists the webhooks of the workspace.
+func listWebhooks(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
+	doc, err := c.Webhooks(ctx, workspace)
 	if err != nil {
 		return err
 	}
+	return a.printList(doc.Raw, webhookRows(c, doc.Value, false), "No webhooks found. 'coflux help webhooks add' has examples.")
+}
+
+// inspectWebhook shows one webhook.
+func inspectWebhook(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
 	doc, err := c.Webhooks(ctx, workspace)
-	switch {
-	case err != nil:
-		return err
-	case a.json():
-		return a.printJSON(doc.Raw)
-	case len(doc.Value) == 0 && a.only == "":
-		_, err := fmt.Fprintln(a.stdout, "No webhooks found. 'coflux help webhooks add' has examples.")
+	if err != nil {
 		return err
 	}
-	return a.table(webhookRows(c, doc.Value, a.only != ""))
+	return a.printItem(args[0], doc.Raw, webhookRows(c, doc.Value, true), "")
 }
 
 // webhooksBelow adds the webhooks, if there are any, to the list of the triggers.

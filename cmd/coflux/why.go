@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 
-	"github.com/spf13/pflag"
+	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 const whyHelp = `Says what a run or one of its steps waits for, and what would free it: a limit and what uses it up, a tag or module that no node has, a
@@ -12,16 +12,8 @@ paused workspace, a time, an answer, or a free slot. It also names the streams t
   coflux why RhT9xQz
   coflux why RhT9xQz:3`
 
-// whyOptions say what a run waits for.
-type whyOptions struct{}
-
-func (o *whyOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *whyOptions) run(ctx context.Context, a *app, args []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// explainWait reports what a run waits for.
+func explainWait(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
 	e, err := a.executionOf(ctx, c, workspace, args[0])
 	if err != nil {
 		return err

@@ -9,21 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// workflowsOptions list the workflows that can be started.
-type workflowsOptions struct{}
-
-func (o *workflowsOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *workflowsOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, workspace, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
+// listWorkflows lists the workflows that can be started.
+func listWorkflows(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
 	doc, err := c.Workflows(ctx, workspace)
 	if err != nil {
 		return fmt.Errorf("failed to get workflows: %w", err)
@@ -75,12 +65,8 @@ func nextRun(schedules map[string]client.Schedule) string {
 	return text
 }
 
-// workflowsInspectOptions show one workflow.
-type workflowsInspectOptions struct{}
-
-func (o *workflowsInspectOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *workflowsInspectOptions) run(ctx context.Context, a *app, args []string) error {
+// inspectWorkflow shows one workflow.
+func inspectWorkflow(ctx context.Context, a *app, args []string) error {
 	module, target, err := a.workflowOf(ctx, args[0])
 	if err != nil {
 		return err

@@ -14,23 +14,35 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// workspacesListOptions list the workspaces that are not archived.
-type workspacesListOptions struct{}
-
-func (o *workspacesListOptions) AddFlags(*pflag.FlagSet) {}
-
-func (o *workspacesListOptions) run(ctx context.Context, a *app, _ []string) error {
-	c, err := a.client()
+// listWorkspaces lists the workspaces that are not archived.
+func listWorkspaces(ctx context.Context, a *app, c *client.Client, _ []string) error {
+	raw, rows, err := workspaceList(ctx, c)
 	if err != nil {
 		return err
 	}
+	return a.printList(raw, rows, noWorkspaces)
+}
+
+const noWorkspaces = "No workspaces found."
+
+// inspectWorkspace shows one workspace.
+func inspectWorkspace(ctx context.Context, a *app, c *client.Client, args []string) error {
+	raw, rows, err := workspaceList(ctx, c)
+	if err != nil {
+		return err
+	}
+	return a.printItem(args[0], raw, rows, noWorkspaces)
+}
+
+// workspaceList returns the workspaces that are not archived, as a JSON document and as table rows.
+func workspaceList(ctx context.Context, c *client.Client) ([]byte, [][]string, error) {
 	doc, err := c.Workspaces(ctx)
 	if err != nil {
-		return fmt.Errorf("failed to get workspaces: %w", err)
+		return nil, nil, fmt.Errorf("failed to get workspaces: %w", err)
 	}
 	var raw map[string]json.RawMessage
 	if err := json.Unmarshal(doc.Raw, &raw); err != nil {
-		return fmt.Errorf("decode the workspaces: %w", err)
+		return nil, nil, fmt.Errorf("decode the workspaces: %w", err)
 	}
 	var shown []client.Workspace
 	for id, w := range doc.Value {
@@ -39,17 +51,6 @@ func (o *workspacesListOptions) run(ctx context.Context, a *app, _ []string) err
 			continue
 		}
 		shown = append(shown, w)
-	}
-	if a.json() {
-		b, err := json.Marshal(raw)
-		if err != nil {
-			return err
-		}
-		return a.printJSON(b)
-	}
-	if len(shown) == 0 {
-		fmt.Fprintln(a.stdout, "No workspaces found.")
-		return nil
 	}
 	sort.Slice(shown, func(i, j int) bool { return shown[i].Name < shown[j].Name })
 	rows := [][]string{{"Name", "Base"}}
@@ -63,7 +64,8 @@ func (o *workspacesListOptions) run(ctx context.Context, a *app, _ []string) err
 		}
 		rows = append(rows, append([]string{w.Name, base}, cmp.Or(pauseText(w), w.State))[:len(rows[0])])
 	}
-	return a.table(rows)
+	b, err := json.Marshal(raw)
+	return b, rows, err
 }
 
 // pauseText says who has paused a workspace, and when, as far as that is known; "" if nobody has.
@@ -96,11 +98,7 @@ func baseWorkspace(ctx context.Context, c *client.Client, name string) (string, 
 
 // changedWorkspace says what was done.
 func (a *app) changedWorkspace(did, id, name string) error {
-	if a.json() {
-		return a.printJSONValue(map[string]string{"id": id})
-	}
-	_, err := fmt.Fprintf(a.stdout, "%s workspace '%s'.\n", did, printable(name))
-	return err
+	return a.report(map[string]string{"id": id}, "%s workspace '%s'.\n", did, printable(name))
 }
 
 // workspacesCreateOptions create a workspace.
@@ -110,11 +108,7 @@ func (o *workspacesCreateOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.base, "base", "", "inherit from the workspace `NAME`: its cached and memoised results, its steps for re-runs")
 }
 
-func (o *workspacesCreateOptions) run(ctx context.Context, a *app, args []string) error {
-	c, err := a.client()
-	if err != nil {
-		return err
-	}
+func (o *workspacesCreateOptions) run(ctx context.Context, a *app, c *client.Client, args []string) (err error) {
 	base := ""
 	if o.base != "" {
 		if base, err = baseWorkspace(ctx, c, o.base); err != nil {
@@ -180,27 +174,14 @@ func (o *workspacesUpdateOptions) run(ctx context.Context, a *app, _ []string) e
 	return a.changedWorkspace("Updated", id, name)
 }
 
-// workspaceChange does one thing to the workspace that the settings name.
-type workspaceChange struct {
-	did    string
-	change func(c *client.Client, ctx context.Context, id string) error
-}
-
-func changeWorkspace(did string, change func(*client.Client, context.Context, string) error) options {
-	return &workspaceChange{did, change}
-}
-
-func (o *workspaceChange) AddFlags(*pflag.FlagSet) {}
-
-func (o *workspaceChange) run(ctx context.Context, a *app, _ []string) error {
-	c, id, err := a.workspace(ctx)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
-	defer cancel()
-	if err := o.change(c, ctx, id); err != nil {
-		return err
-	}
-	return a.changedWorkspace(o.did, id, a.opts.workspace)
+// changeWorkspace returns a command that applies one change to the configured workspace.
+func changeWorkspace(did string, change func(*client.Client, context.Context, string) error) runFunc {
+	return inWorkspace(func(ctx context.Context, a *app, c *client.Client, id string, _ []string) error {
+		ctx, cancel := context.WithTimeout(ctx, submitPatience)
+		defer cancel()
+		if err := change(c, ctx, id); err != nil {
+			return err
+		}
+		return a.changedWorkspace(did, id, a.opts.workspace)
+	})
 }
