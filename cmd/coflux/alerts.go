@@ -11,6 +11,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -43,7 +46,7 @@ func (o *alertsCreateOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.to, "to", "", "send notices to `ADDRESS`; - reads it from stdin")
 	f.StringSliceVar(&o.on, "on", []string{"failed", "recovered", "missed", "not-started", "not-finished"}, "tell of these `EVENTS`")
 	f.StringVar(&o.workflow, "workflow", "", "tell of the runs of `MODULE/NAME` only")
-	f.Var((*spanValue)(&o.after), "after", "how long it has to last, for events that last; 0 = as usual")
+	f.Var((*human.DurationFlag)(&o.after), "after", "how long it has to last, for events that last; 0 = as usual")
 }
 
 func (o *alertsCreateOptions) run(ctx context.Context, a *app, args []string) error {
@@ -59,9 +62,9 @@ func (o *alertsCreateOptions) run(ctx context.Context, a *app, args []string) er
 		o.to = strings.TrimSpace(text)
 	}
 	if o.to == "" {
-		return &hintError{errors.New("the alert needs an address"), "add --to; 'coflux help alerts create' has examples"}
+		return clierr.WithHint(errors.New("the alert needs an address"), "add --to; 'coflux help alerts create' has examples")
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	err = c.CreateAlert(ctx, client.NewAlert{Workspace: workspace, Name: args[0], Workflow: o.workflow, On: o.on, After: o.after, To: o.to})
 	if err != nil {
@@ -97,11 +100,11 @@ func (o *alertsDeleteOptions) run(ctx context.Context, a *app, args []string) er
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	err = c.DeleteAlert(ctx, workspace, args[0])
 	if isEverywhere(ctx, c, workspace, args[0], err) {
-		return &hintError{err, "the alert with this name is about all workspaces: add --everywhere"}
+		return clierr.WithHint(err, "the alert with this name is about all workspaces: add --everywhere")
 	}
 	if err != nil {
 		return err
@@ -129,7 +132,7 @@ func (o *alertsTestOptions) run(ctx context.Context, a *app, args []string) erro
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, testPatience+submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, testPatience+wait.RequestTimeout)
 	defer cancel()
 	tested, err := c.TestAlert(ctx, workspace, args[0], testPatience)
 	if isEverywhere(ctx, c, workspace, args[0], err) {
@@ -145,10 +148,10 @@ func (o *alertsTestOptions) run(ctx context.Context, a *app, args []string) erro
 	}
 	switch {
 	case tested.Trouble != nil:
-		return &hintError{outcomeError{fmt.Errorf("the test of alert '%s' was not delivered: %s", args[0], *tested.Trouble)},
-			"the mesh tries again for a day. If the address is wrong, delete the alert and create it again"}
+		return clierr.WithHint(clierr.Failed(fmt.Errorf("the test of alert '%s' was not delivered: %s", args[0], *tested.Trouble)),
+			"the mesh tries again for a day. If the address is wrong, delete the alert and create it again")
 	case !tested.Delivered:
-		return &hintError{outcomeError{fmt.Errorf("a test of alert '%s' was sent, but it is not known yet whether it was delivered", args[0])}, "'coflux alerts list' shows that later"}
+		return clierr.WithHint(clierr.Failed(fmt.Errorf("a test of alert '%s' was sent, but it is not known yet whether it was delivered", args[0])), "'coflux alerts list' shows that later")
 	case a.json():
 		return nil
 	}
@@ -209,7 +212,7 @@ func alertRows(alerts []client.Alert, workspace string) [][]string {
 			workflow = *alert.Workflow
 		}
 		if alert.SentAt != nil {
-			last = timeText(*alert.SentAt)
+			last = human.FormatTime(*alert.SentAt)
 		}
 		if alert.Trouble != nil {
 			last = "not delivered: " + *alert.Trouble

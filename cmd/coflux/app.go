@@ -14,6 +14,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
@@ -38,7 +42,9 @@ type app struct {
 // styled tells whether what is printed has colours. NO_COLOR turns them off (https://no-color.org).
 func (a *app) styled() bool { return a.stdoutTTY && a.getenv("NO_COLOR") == "" }
 
-func (a *app) newScreen() *screen { return &screen{out: a.stdout, size: a.size, plain: !a.styled()} }
+func (a *app) newScreen() *term.Screen {
+	return &term.Screen{Out: a.stdout, Size: a.size, Plain: !a.styled()}
+}
 
 // input is the text on the standard input.
 func (a *app) input() (string, error) {
@@ -68,11 +74,11 @@ func (a *app) clientOf(token string, bases ...string) *client.Client {
 	base := bases[0]
 	c := &client.Client{
 		Base: base, Mesh: client.NewMesh(bases...), Project: a.opts.project, Token: token,
-		HTTPClient: &http.Client{Transport: client.TransportFor(token)}, DialPatience: time.Second, Patience: submitPatience,
+		HTTPClient: &http.Client{Transport: client.TransportFor(token)}, DialPatience: time.Second, Patience: wait.RequestTimeout,
 	}
 	c.OnStale = func(age time.Duration) {
 		c.Stale = true
-		last := "last in touch with a leader " + shortDuration(age) + " ago"
+		last := "last in touch with a leader " + human.FormatElapsed(age) + " ago"
 		if age < 0 {
 			last = "which is empty: the node has never been in touch with a leader"
 		}
@@ -86,9 +92,9 @@ func (a *app) clientOf(token string, bases ...string) *client.Client {
 	}
 	c.OnRetry = func(err error) {
 		told.Do(func() {
-			text := fmt.Sprintf("not accepted yet, trying again for up to %s: %s", submitPatience, sentence(err))
+			text := fmt.Sprintf("not accepted yet, trying again for up to %s: %s", wait.RequestTimeout, clierr.Message(err))
 			if !errors.As(err, new(*client.Error)) { // if no node has ever answered, it is given up soon
-				text = fmt.Sprintf("no answer yet, trying again: %s", sentence(err))
+				text = fmt.Sprintf("no answer yet, trying again: %s", clierr.Message(err))
 			}
 			a.say("%s", text)
 		})
@@ -101,7 +107,7 @@ func (a *app) clientOf(token string, bases ...string) *client.Client {
 func learn(ctx context.Context, c *client.Client) {
 	asking := *c
 	go func() {
-		if sleep(ctx, time.Second) == nil {
+		if wait.Sleep(ctx, time.Second) == nil {
 			asking.Learn(ctx)
 		}
 	}()

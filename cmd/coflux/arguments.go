@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -82,12 +81,4 @@ func notJSON(what, field, typed string, why error) error {
 	}
 	return fmt.Errorf("failed to submit workflow: %w", &client.Error{Status: 400, Code: client.CodeBadRequest,
 		Message: fmt.Sprintf("%s is not JSON: %s", what, typed), Details: details, Hint: why.Error()})
-}
-
-// shellQuoted is a word as a shell takes it.
-func shellQuoted(word string) string {
-	if regexp.MustCompile(`^[\w.:/=+-]+$`).MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"slices"
 
 	"github.com/bmatcuk/doublestar/v4"
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/download"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -44,18 +45,12 @@ func (o *assetsInspectOptions) run(ctx context.Context, a *app, args []string) e
 	for _, path := range paths {
 		e := doc.Value.Entries[path]
 		kind, _ := e.Metadata["type"].(string)
-		rows = append(rows, []string{path, sizeText(float64(e.Size)), orDash(kind), e.BlobKey})
+		rows = append(rows, []string{path, human.FormatSize(float64(e.Size)), orDash(kind), e.BlobKey})
 	}
 	return a.table(rows)
 }
 
 // filesText is a number of files for people.
-func filesText(n int) string {
-	if n == 1 {
-		return "1 file"
-	}
-	return fmt.Sprintf("%d files", n)
-}
 
 // readAsset reads an asset and gives the paths in it that fit the pattern.
 func (a *app) readAsset(ctx context.Context, id, match string) (doc client.Document[client.Asset], paths []string, err error) {
@@ -120,17 +115,17 @@ func (o *assetsDownloadOptions) run(ctx context.Context, a *app, args []string) 
 	if len(paths) == 0 {
 		fmt.Fprintln(to, "Nothing to download")
 	} else {
-		d, err := newDownload(o.to, o.force, c)
+		d, err := download.Open(o.to, o.force, c)
 		if err != nil {
 			return err
 		}
-		defer d.close()
-		if err := d.check(paths); err != nil {
+		defer d.Close()
+		if err := d.Check(paths); err != nil {
 			return err
 		}
-		fmt.Fprintf(to, "Downloading %s (%s)...\n", filesText(len(paths)), sizeText(float64(size)))
-		err = d.all(ctx, paths, doc.Value.Entries, func(path string) {
-			fmt.Fprintf(to, "  %s (%s)\n", printable(path), sizeText(float64(doc.Value.Entries[path].Size)))
+		fmt.Fprintf(to, "Downloading %s (%s)...\n", human.Count(len(paths), "file"), human.FormatSize(float64(size)))
+		err = d.Fetch(ctx, paths, doc.Value.Entries, func(path string) {
+			fmt.Fprintf(to, "  %s (%s)\n", printable(path), human.FormatSize(float64(doc.Value.Entries[path].Size)))
 		})
 		if err != nil {
 			return err
@@ -139,19 +134,6 @@ func (o *assetsDownloadOptions) run(ctx context.Context, a *app, args []string) 
 	}
 	if a.json() {
 		return a.printJSONValue(map[string]any{"files": append([]string{}, paths...), "size": size})
-	}
-	return nil
-}
-
-// taken says why a file cannot be written at a path; nil when it can.
-func taken(info fs.FileInfo, path string, force bool) error {
-	switch {
-	case info == nil:
-		return nil
-	case !force:
-		return fmt.Errorf("file already exists at path: %s (use --force to overwrite)", path)
-	case !info.Mode().IsRegular():
-		return fmt.Errorf("cannot overwrite non-file: %s", path)
 	}
 	return nil
 }

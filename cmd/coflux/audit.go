@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -31,8 +32,8 @@ func (o *auditOptions) AddFlags(f *pflag.FlagSet) {
 
 func (o *auditOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	var since time.Time
-	if ms, err := timeOf(o.since); err != nil || ms > 0 {
-		if since, err = momentOf(o.since, a.now(), past); err != nil {
+	if ms, err := human.ParseDuration(o.since); err != nil || ms > 0 {
+		if since, err = human.ParseTime(o.since, a.now(), human.Past); err != nil {
 			return fmt.Errorf("--since: %w", err)
 		}
 	}
@@ -63,7 +64,7 @@ func auditRows(entries []client.AuditEntry) [][]string {
 		for _, name := range slices.Sorted(maps.Keys(e.About)) {
 			about = append(about, name+"="+e.About[name])
 		}
-		rows = append(rows, []string{timeText(e.Time), e.Who, e.From, e.Node, e.Request, e.Outcome, orDash(strings.Join(about, " "))})
+		rows = append(rows, []string{human.FormatTime(e.Time), e.Who, e.From, e.Node, e.Request, e.Outcome, orDash(strings.Join(about, " "))})
 	}
 	return rows
 }

@@ -12,6 +12,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -107,7 +110,7 @@ func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error 
 
 // startBackfill makes the backfill. If it is there already and over, its failed runs are run again.
 func startBackfill(ctx context.Context, a *app, c *client.Client, r client.ScheduleRequest) error {
-	patient, cancel := context.WithTimeout(ctx, submitPatience)
+	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	err := c.CreateSchedule(patient, r)
 	if err == nil {
@@ -121,9 +124,9 @@ func startBackfill(ctx context.Context, a *app, c *client.Client, r client.Sched
 		return err
 	}
 	if len(e.Failed) == 0 {
-		return &hintError{fmt.Errorf("backfill %s has succeeded already", r.Name), "to run it again, delete it first: coflux schedules delete " + r.Name}
+		return clierr.WithHint(fmt.Errorf("backfill %s has succeeded already", r.Name), "to run it again, delete it first: coflux schedules delete "+r.Name)
 	}
-	a.say("Running %s again.", count(len(e.Failed), "failed run"))
+	a.say("Running %s again.", human.Count(len(e.Failed), "failed run"))
 	_, err = c.RunSchedule(patient, r.WorkspaceID, r.Name)
 	return err
 }
@@ -147,7 +150,7 @@ func backfill(ctx context.Context, c *client.Client, r client.ScheduleRequest) (
 	case s.Each == nil:
 		return nil, fmt.Errorf("%s is no backfill: choose another --name", r.Name)
 	case s.Paused:
-		return nil, &hintError{fmt.Errorf("backfill %s is %s", r.Name, nextText(s)), "to go on: coflux schedules resume " + r.Name}
+		return nil, clierr.WithHint(fmt.Errorf("backfill %s is %s", r.Name, nextText(s)), "to go on: coflux schedules resume "+r.Name)
 	}
 	return s.Each, nil
 }
@@ -174,14 +177,14 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 			fmt.Fprintln(a.stdout, text)
 		}
 		if last = text; !over {
-			_ = sleep(ctx, time.Second) // the end of ctx is seen above
+			_ = wait.Sleep(ctx, time.Second) // the end of ctx is seen above
 			continue
 		}
 		if a.stdoutTTY {
 			fmt.Fprintln(a.stdout)
 		}
 		if len(e.Failed) > 0 {
-			return &hintError{outcomeError{fmt.Errorf("%s failed", count(len(e.Failed), "run"))}, "the same command runs them again, and 'coflux schedules inspect " + r.Name + "' lists their values"}
+			return clierr.WithHint(clierr.Failed(fmt.Errorf("%s failed", human.Count(len(e.Failed), "run"))), "the same command runs them again, and 'coflux schedules inspect "+r.Name+"' lists their values")
 		}
 		return nil
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/storage/backup"
 )
@@ -202,15 +203,15 @@ func (w *countWriter) Write(p []byte) (int, error) {
 	w.n += int64(len(p))
 	if time.Since(w.last) >= w.every {
 		w.last = time.Now()
-		fmt.Fprintf(w.out, "%s...\n", sizeText(float64(w.n)))
+		fmt.Fprintf(w.out, "%s...\n", human.FormatSize(float64(w.n)))
 	}
 	return len(p), nil
 }
 
 func printBackup(out io.Writer, c backup.Contents) error {
 	_, err := fmt.Fprintf(out, "Backup: %s\nMesh: %s, index %d, version %s\nTaken: %s\nRuns: %d, and %d archived; %d workspaces, %d assets\nBlobs: %d, of which %d are in the file (%s); state %s\n",
-		c.ID, c.ClusterID, c.Index, c.Version, timeText(c.SavedAt), c.Runs, c.PackedRuns, c.Workspaces, c.Assets, c.Blobs, c.Stored,
-		sizeText(float64(c.BlobBytes)), sizeText(float64(c.StateBytes)))
+		c.ID, c.ClusterID, c.Index, c.Version, human.FormatTime(c.SavedAt), c.Runs, c.PackedRuns, c.Workspaces, c.Assets, c.Blobs, c.Stored,
+		human.FormatSize(float64(c.BlobBytes)), human.FormatSize(float64(c.StateBytes)))
 	if err == nil && c.Base != "" {
 		_, err = fmt.Fprintf(out, "Builds on: %s (%s)\n", c.Base, c.BaseName)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/bench"
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/localmesh"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
@@ -118,7 +119,7 @@ func (o *benchOptions) run(ctx context.Context, a *app, args []string) error {
 	}
 	if err != nil {
 		if ctx.Err() != nil {
-			return outcomeError{errors.New("interrupted")}
+			return clierr.Failed(errors.New("interrupted"))
 		}
 		return err
 	}
@@ -154,7 +155,7 @@ func (o *benchOptions) remote(ctx context.Context, a *app, names []string, repor
 	b := &bench.Bench{Clients: clients, Workspace: workspace, Queued: o.queued, Progress: o.progress(a)}
 	if err := b.Check(ctx); err != nil {
 		if errors.Is(err, bench.ErrNoModule) {
-			return &hintError{err, "'coflux bench --print-module > " + bench.Module + ".py' beside the modules of each node, and --repo " + bench.Module}
+			return clierr.WithHint(err, "'coflux bench --print-module > "+bench.Module+".py' beside the modules of each node, and --repo "+bench.Module)
 		}
 		return err
 	}

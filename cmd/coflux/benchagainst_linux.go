@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/bench"
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 )
 
 const (
@@ -139,7 +140,7 @@ func slower(all []comparison) error {
 		}
 	}
 	if len(names) > 0 {
-		return outcomeError{fmt.Errorf("this version is slower than the other one in each round, by a factor of more than %.1f: %s", tolerated, strings.Join(names, ", "))}
+		return clierr.Failed(fmt.Errorf("this version is slower than the other one in each round, by a factor of more than %.1f: %s", tolerated, strings.Join(names, ", ")))
 	}
 	return nil
 }

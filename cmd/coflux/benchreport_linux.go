@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/bench"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 )
 
@@ -27,7 +28,7 @@ func number(x float64) string { return strconv.FormatFloat(x, 'f', -1, 64) }
 // printBench prints the report as text.
 func (a *app) printBench(r *benchReport) error {
 	b := r.Baseline
-	fmt.Fprintf(a.stdout, "coflux %s, %s, %d slots, %d CPUs, Python %s\n", r.Version, count(r.Nodes, "node"), r.Slots, b.CPUs, b.Python)
+	fmt.Fprintf(a.stdout, "coflux %s, %s, %d slots, %d CPUs, Python %s\n", r.Version, human.Count(r.Nodes, "node"), r.Slots, b.CPUs, b.Python)
 	fmt.Fprintf(a.stdout, "This machine: Python forks and exits in %s ms (%s/s), starts in %s ms; fdatasync %s ms (p99 %s ms)\n",
 		number(b.ForkMS), number(b.ForkRate), number(b.StartMS), number(b.FdatasyncMS), number(b.Fdatasync99))
 	if b.Load > float64(b.CPUs)/2 {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/download"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -38,7 +39,7 @@ func (o *blobsGetOptions) run(ctx context.Context, a *app, c *client.Client, arg
 		if _, err := io.Copy(a.stdout, from); err != nil {
 			return fmt.Errorf("read blob %s: %w", args[0], err)
 		}
-		return checkSum(args[0], sum.Sum(nil))
+		return download.VerifyChecksum(args[0], sum.Sum(nil))
 	}
 	tmp, err := os.CreateTemp(filepath.Dir(o.file), "."+filepath.Base(o.file)+".*")
 	if err != nil {
@@ -47,21 +48,13 @@ func (o *blobsGetOptions) run(ctx context.Context, a *app, c *client.Client, arg
 	defer os.Remove(tmp.Name()) // renamed by then, unless an error is on its way
 	_, err = io.Copy(tmp, from)
 	if err = errors.Join(err, tmp.Close()); err == nil {
-		err = checkSum(args[0], sum.Sum(nil))
+		err = download.VerifyChecksum(args[0], sum.Sum(nil))
 	}
 	if err == nil {
 		err = os.Rename(tmp.Name(), o.file)
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", o.file, err)
-	}
-	return nil
-}
-
-// checkSum says when what came is not what the key names.
-func checkSum(key string, sum []byte) error {
-	if hex.EncodeToString(sum) != key {
-		return outcomeError{fmt.Errorf("what came of blob %s is not its content: try again, or ask another node with --host", key)}
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/ics"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
@@ -145,14 +146,14 @@ func (o *calendarsImportOptions) warn(a *app, name string, found ics.Found) {
 	case o.skipObservances && len(days) == 0:
 		a.say("warning: the file marks no day as an observance, so none was left out: check the list")
 	case o.skipObservances:
-		a.say("Left out %s, such as %s %q.", count(len(days), "observance"), days[0].Date, days[0].Name)
+		a.say("Left out %s, such as %s %q.", human.Count(len(days), "observance"), days[0].Date, days[0].Name)
 	case len(days) > 0 && !o.working:
 		a.say("warning: made %s free, such as %s %q. People usually work on these days: to leave them out, import the file again with --skip-observances",
-			count(len(days), "observance"), days[0].Date, days[0].Name)
+			human.Count(len(days), "observance"), days[0].Date, days[0].Name)
 	}
 	if days := ofKind(ics.Regional); len(days) > 0 && !o.working {
 		a.say("warning: made %s free, such as %s %q. For those of other regions, use 'coflux calendars set %s --working DATE', or use --country with your region instead of the file",
-			count(len(days), "regional holiday"), days[0].Date, days[0].Name, printable(name))
+			human.Count(len(days), "regional holiday"), days[0].Date, days[0].Name, printable(name))
 	}
 	if found.Last == "" {
 		return

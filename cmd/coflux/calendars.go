@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/scheduler/holidays"
 )
@@ -216,7 +217,7 @@ func setCalendar(ctx context.Context, a *app, name string, changes map[string]an
 	if err != nil {
 		return client.Calendar{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	before, err := c.Calendars(ctx, 0)
 	if err == nil {
@@ -248,7 +249,7 @@ func calendarSummary(c client.Calendar) (text string) {
 
 // deleteCalendar removes a calendar.
 func deleteCalendar(ctx context.Context, a *app, c *client.Client, args []string) error {
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := c.DeleteCalendar(ctx, args[0]); err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -316,7 +317,7 @@ func (c *command) checkArgs(n int) error {
 	case c.max == 0 && n > 0:
 		return &usageError{c, fmt.Sprintf("'coflux %s' takes no arguments", c.name)}
 	case c.max > 0 && n > c.max:
-		return &usageError{c, fmt.Sprintf("'coflux %s' takes %s, not %d", c.name, count(c.max, "argument"), n)}
+		return &usageError{c, fmt.Sprintf("'coflux %s' takes %s, not %d", c.name, human.Count(c.max, "argument"), n)}
 	}
 	return nil
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -108,10 +110,10 @@ func (c *completer) steps(ctx context.Context, typed string) []candidate {
 		if err != nil {
 			return nil
 		}
-		for _, id := range sortedSteps(&doc.Value) {
+		for _, id := range runview.SortedSteps(&doc.Value) {
 			s := doc.Value.Steps[id]
 			_, e := s.Latest()
-			found = append(found, candidate{id, s.Module + "/" + s.Target + " " + stateOf(e)})
+			found = append(found, candidate{id, s.Module + "/" + s.Target + " " + runview.State(e)})
 		}
 		return found
 	})
@@ -123,7 +125,7 @@ func readRuns(ctx context.Context, c *completer, from *client.Client, workspace 
 		return nil
 	}
 	for _, r := range doc.Value.Runs {
-		ago := shortDuration(c.now().Sub(time.UnixMilli(r.CreatedAt)))
+		ago := human.FormatElapsed(c.now().Sub(time.UnixMilli(r.CreatedAt)))
 		found = append(found, candidate{r.RunID, fmt.Sprintf("%s/%s %s, %s ago", r.Module, r.Target, r.Status, ago)})
 	}
 	return found
@@ -171,7 +173,7 @@ func readWorkflows(ctx context.Context, _ *completer, from *client.Client, works
 
 func readModules(ctx context.Context, _ *completer, from *client.Client, workspace string) []candidate {
 	return readManifests(ctx, from, workspace, func(module string, workflows []candidate) []candidate {
-		return []candidate{{module, count(len(workflows), "workflow")}}
+		return []candidate{{module, human.Count(len(workflows), "workflow")}}
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/suggest"
 )
@@ -79,7 +80,7 @@ func setLimit(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if rated {
 		if err := c.SetRate(ctx, id, args[0], args[1]); err != nil {
@@ -126,7 +127,7 @@ func (a *app) warnUnneeded(ctx context.Context, c *client.Client, workspace, nam
 
 // clearLimit takes back what was set.
 func clearLimit(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := c.ClearConcurrency(ctx, id, args[0]); err != nil {
 		return err

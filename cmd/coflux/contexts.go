@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/jsonfile"
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
@@ -67,28 +69,7 @@ func (a *app) writeContexts(s savedContexts) error {
 	if file == "" {
 		return errors.New("there is no place to save the login: set HOME or XDG_CONFIG_HOME, or use COFLUX_HOST and COFLUX_TOKEN instead")
 	}
-	return writePrivate(file, s)
-}
-
-// writePrivate replaces a file by a document, which only its owner can read.
-func writePrivate(file string, document any) error {
-	text, err := json.MarshalIndent(document, "", "  ")
-	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-		return err
-	}
-	tmp, err := os.CreateTemp(filepath.Dir(file), "."+filepath.Base(file)+"-*") // has mode 0600
-	if err != nil {
-		return err
-	}
-	defer os.Remove(tmp.Name())
-	_, err = tmp.Write(append(text, '\n'))
-	if err = errors.Join(err, tmp.Close()); err != nil {
-		return err
-	}
-	return os.Rename(tmp.Name(), file)
+	return jsonfile.Write(file, s)
 }
 
 // nodeURLs are where the settings say that nodes are, and the token for them: the one that is set, or else that of the login at the mesh of
@@ -127,8 +108,8 @@ func login(ctx context.Context, a *app, args []string) error {
 		return errTokenShown
 	}
 	if len(args) != 1 {
-		return &hintError{errors.New("say where to log in: coflux login https://HOST:7777, with the address of any node of the mesh"),
-			"an administrator makes the token that you need with 'coflux tokens create'; a mesh on this machine needs no login"}
+		return clierr.WithHint(errors.New("say where to log in: coflux login https://HOST:7777, with the address of any node of the mesh"),
+			"an administrator makes the token that you need with 'coflux tokens create'; a mesh on this machine needs no login")
 	}
 	if !strings.Contains(args[0], "://") && a.opts.secure == nil {
 		if base, err := baseURL(args[0], nil); err == nil {
@@ -144,14 +125,14 @@ func login(ctx context.Context, a *app, args []string) error {
 		return fmt.Errorf("read the token: %w", err)
 	}
 	if _, err := trust.ParseToken(trust.APIPrefix, text); err != nil {
-		return &hintError{fmt.Errorf("this token cannot be used: %w", err), "an administrator of the mesh makes one with 'coflux tokens create'; copy it as a whole"}
+		return clierr.WithHint(fmt.Errorf("this token cannot be used: %w", err), "an administrator of the mesh makes one with 'coflux tokens create'; copy it as a whole")
 	}
 	c := a.clientOf(text, base)
 	doc, err := c.Discover(ctx)
 	if err != nil {
 		err = fmt.Errorf("the login failed, and nothing was saved: %w", err)
 		if refused := (*client.Error)(nil); !errors.As(err, &refused) && !errors.Is(err, trust.ErrOtherMesh) && !errors.Is(err, trust.ErrClock) {
-			return &hintError{err, "give the address of a node's web page, which is https://HOST:7777 unless the node has another --http-port"}
+			return clierr.WithHint(err, "give the address of a node's web page, which is https://HOST:7777 unless the node has another --http-port")
 		}
 		return err
 	}
@@ -191,8 +172,8 @@ func (a *app) typedToken(ctx context.Context) (string, error) {
 }
 
 // errTokenShown refuses a token on the command line.
-var errTokenShown = &hintError{errors.New("do not write a token on the command line: every user of this machine can read it there, and the shell keeps it"),
-	"set COFLUX_TOKEN, or log in with 'coflux login', which asks for it; revoke this one with 'coflux tokens revoke' if others use the machine"}
+var errTokenShown = clierr.WithHint(errors.New("do not write a token on the command line: every user of this machine can read it there, and the shell keeps it"),
+	"set COFLUX_TOKEN, or log in with 'coflux login', which asks for it; revoke this one with 'coflux tokens revoke' if others use the machine")
 
 // logout forgets a login.
 func logout(_ context.Context, a *app, args []string) error {
@@ -205,7 +186,7 @@ func logout(_ context.Context, a *app, args []string) error {
 		name = args[0]
 	}
 	if _, ok := saved.Contexts[name]; !ok {
-		return &hintError{errors.New("you are not logged in there"), "'coflux contexts' lists the logins"}
+		return clierr.WithHint(errors.New("you are not logged in there"), "'coflux contexts' lists the logins")
 	}
 	delete(saved.Contexts, name)
 	if saved.Current == name {
@@ -225,7 +206,7 @@ func listOrSwitchContexts(_ context.Context, a *app, args []string) error {
 	}
 	if len(args) > 0 {
 		if _, ok := saved.Contexts[args[0]]; !ok {
-			return &hintError{fmt.Errorf("you are not logged in to %s", args[0]), "'coflux contexts' lists the logins"}
+			return clierr.WithHint(fmt.Errorf("you are not logged in to %s", args[0]), "'coflux contexts' lists the logins")
 		}
 		saved.Current = args[0]
 		if err := a.writeContexts(saved); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -76,7 +77,7 @@ func (o *costsOptions) run(ctx context.Context, a *app, args []string) error {
 		err = a.table(costRows(doc.Value))
 	}
 	if doc.Value.More > 0 {
-		a.say("%s not shown: --limit shows more.", count(doc.Value.More, "row"))
+		a.say("%s not shown: --limit shows more.", human.Count(doc.Value.More, "row"))
 	}
 	return err
 }
@@ -90,9 +91,9 @@ func costRows(doc client.Costs) [][]string {
 	}
 	add := func(name string, c client.Cost) {
 		row := []string{name, strconv.Itoa(c.Runs), cpuText(c.CPUMs), fmt.Sprintf("%.0f%%", 100*float64(c.CPUMs)/float64(max(1, doc.Total.CPUMs))), cpuText(c.CPUMsMedian) + trendText(c.CPUTrend), "-", "-",
-			sizeText(float64(c.ReadBytes)), sizeText(float64(c.WrittenBytes))}
+			human.FormatSize(float64(c.ReadBytes)), human.FormatSize(float64(c.WrittenBytes))}
 		if c.MemoryHighest > 0 {
-			row[5], row[6] = sizeText(float64(c.MemoryMedian))+trendText(c.MemoryTrend), sizeText(float64(c.MemoryHighest))
+			row[5], row[6] = human.FormatSize(float64(c.MemoryMedian))+trendText(c.MemoryTrend), human.FormatSize(float64(c.MemoryHighest))
 			if !c.Exact {
 				row[6] = "≥" + row[6]
 			}
@@ -109,7 +110,7 @@ func costRows(doc client.Costs) [][]string {
 	return rows
 }
 
-func cpuText(ms int64) string { return shortDuration(time.Duration(ms) * time.Millisecond) }
+func cpuText(ms int64) string { return human.FormatElapsed(time.Duration(ms) * time.Millisecond) }
 
 // trendText leaves out what is within the usual noise.
 func trendText(percent *int) string {
@@ -117,33 +118,4 @@ func trendText(percent *int) string {
 		return ""
 	}
 	return fmt.Sprintf(" %+d%%", *percent)
-}
-
-// usedText says what some attempts have used, if that is much: the highest memory of one, and the processor time of all.
-func usedText(attempts ...*client.Execution) string {
-	var highest client.Usage
-	cpu := 0.0
-	for _, e := range attempts {
-		if e == nil || e.Used == nil {
-			continue
-		}
-		if cpu += e.Used.CPUMs; e.Used.Memory > highest.Memory {
-			highest = *e.Used
-		}
-	}
-	var parts []string
-	if highest.MemoryOf > 0 {
-		text := sizeText(float64(highest.Memory)) + " of " + sizeText(float64(highest.MemoryOf))
-		if !highest.Exact {
-			text = "at least " + text
-		}
-		if len(attempts) > 1 {
-			text += " in the largest"
-		}
-		parts = append(parts, text)
-	}
-	if cpu >= 1000 || len(parts) > 0 {
-		return "used " + strings.Join(append(parts, cpuText(int64(cpu))+" of processor"), ", ")
-	}
-	return ""
 }

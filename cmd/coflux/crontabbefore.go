@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -35,8 +36,8 @@ func (o *importOptions) importedBefore(ctx context.Context, c *client.Client, wo
 			}
 			o.unbound[name] = true
 		}
-		line := importedLine{Name: name, When: whenText(s)}
-		text, err := jsonText(ctx, c, &s.Arguments[0])
+		line := importedLine{Name: name, When: human.FormatSchedule(s)}
+		text, err := human.ValueJSON(ctx, c, &s.Arguments[0])
 		if err == nil {
 			err = json.Unmarshal([]byte(text), &line.Command)
 		}

@@ -17,7 +17,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/crontab"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/scheduler/cron"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
@@ -166,7 +168,7 @@ func (o *importOptions) create(ctx context.Context, c *client.Client, workspace 
 	}
 	slices.SortStableFunc(out.Left, func(a, b leftLine) int { return cmp.Or(strings.Compare(a.File, b.File), a.Line-b.Line) })
 	if err == nil && len(out.Created)+len(out.Known) == 0 && len(out.Left) > others {
-		err = outcomeError{errors.New("no line was imported")}
+		err = clierr.Failed(errors.New("no line was imported"))
 	}
 	return out, err
 }
@@ -205,7 +207,7 @@ func (o *importOptions) createLine(ctx context.Context, c *client.Client, worksp
 		options["jitter"] = job.Delay.Milliseconds()
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	err = c.CreateSchedule(ctx, client.ScheduleRequest{WorkspaceID: workspace, Name: name, Module: shellModule, Target: "run", Arguments: []string{}, Named: named, Options: options})
 	line := importedLine{from, name, job.When, job.Command}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -54,7 +56,7 @@ func (o *importOptions) place(ctx context.Context, a *app, c *client.Client, wor
 		slices.Sort(serving)
 		hint += ", or say with --node where the commands run: " + strings.Join(serving, ", ")
 	}
-	return place{}, &hintError{fmt.Errorf("no node named %s serves %s", name, shellModule), hint}
+	return place{}, clierr.WithHint(fmt.Errorf("no node named %s serves %s", name, shellModule), hint)
 }
 
 // shellSessions are the sessions that run shell commands: those of a node, and the names of all. A node that has no modules may still import them, and is waited for.
@@ -86,7 +88,7 @@ func shellSessions(ctx context.Context, c *client.Client, workspace, name string
 		begins := func(n client.Node) bool {
 			return (n.Name == name || n.ID == name) && n.State == "alive" && n.Python != "" && !slices.ContainsFunc(n.Modules, func(m client.NodeModule) bool { return m.Name != shellModule || m.Error != nil })
 		}
-		if !slices.ContainsFunc(nodes.Value.Nodes, begins) || sleep(patient, importPoll) != nil {
+		if !slices.ContainsFunc(nodes.Value.Nodes, begins) || wait.Sleep(patient, wait.ImportPollInterval) != nil {
 			return nil, serving, ctx.Err()
 		}
 	}
@@ -117,7 +119,7 @@ func (o *importOptions) onThisMachine(ctx context.Context, c *client.Client, fou
 		ids = append(ids, s.NodeID)
 	}
 	slices.Sort(ids)
-	return nil, &hintError{fmt.Errorf("%d nodes are named %s", len(found), found[0].Node), "say with --node which one is meant, by its id: " + strings.Join(ids, ", ")}
+	return nil, clierr.WithHint(fmt.Errorf("%d nodes are named %s", len(found), found[0].Node), "say with --node which one is meant, by its id: "+strings.Join(ids, ", "))
 }
 
 // isHere tells whether a URL leads to this machine.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/crontab"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
@@ -98,8 +99,8 @@ func namesUsers(jobs []crontab.Job) (bool, error) {
 	if len(found) == len(jobs) || len(found) == 0 {
 		return len(found) > 0, nil
 	}
-	return false, &hintError{errors.New("nothing was imported, because commands begin with the names of users: " + strings.Join(found, ", ")),
-		"if each line names its user, as in /etc/cron.d, say with --user whose lines to import; if such a name is a command, write its whole path in the crontab"}
+	return false, clierr.WithHint(errors.New("nothing was imported, because commands begin with the names of users: "+strings.Join(found, ", ")),
+		"if each line names its user, as in /etc/cron.d, say with --user whose lines to import; if such a name is a command, write its whole path in the crontab")
 }
 
 // perhapsUser is the first word of a command if it is nothing that this machine knows, and what follows looks like a command: the user of a line

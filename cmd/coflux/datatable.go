@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/value/render"
 )
@@ -32,7 +34,7 @@ func (a *app) printForPeople(ctx context.Context, c *client.Client, head string,
 	if !a.stdoutTTY || a.json() || r.Value == nil {
 		return false, nil
 	}
-	writer, data, err := rendererOf(ctx, c, r.Value)
+	writer, data, err := human.NewRenderer(ctx, c, r.Value)
 	if err != nil {
 		return true, err
 	}
@@ -89,7 +91,7 @@ func cellOf(r *render.Renderer, v any) string {
 	if text, ok := v.(string); ok {
 		return text
 	}
-	return oneLine(r.Any(v))
+	return human.OneLine(r.Any(v))
 }
 
 // tableOf gives the table that a value is: a DataFrame, or a list of several dicts with the same keys and nothing nested. It is nil for anything else.
@@ -141,8 +143,8 @@ func (a *app) printDataTable(t *dataTable) error {
 	}
 	room, _ := a.size()
 	columns := 0
-	for _, width := range widest(rows) {
-		if room -= min(width, usual) + between; room < -between && columns > 0 {
+	for _, width := range term.ColumnWidths(rows) {
+		if room -= min(width, term.DefaultMinWidth) + term.ColumnGap; room < -term.ColumnGap && columns > 0 {
 			break
 		}
 		columns++
@@ -155,10 +157,10 @@ func (a *app) printDataTable(t *dataTable) error {
 	}
 	var left []string
 	if len(t.Rows) < t.Total {
-		left = append(left, fmt.Sprintf("%d of %s", len(t.Rows), count(t.Total, "row")))
+		left = append(left, fmt.Sprintf("%d of %s", len(t.Rows), human.Count(t.Total, "row")))
 	}
 	if all := max(t.Width, len(t.Columns)); columns < all {
-		left = append(left, fmt.Sprintf("%d of %s", columns, count(all, "column")))
+		left = append(left, fmt.Sprintf("%d of %s", columns, human.Count(all, "column")))
 	}
 	if len(left) == 0 {
 		return nil
@@ -173,7 +175,7 @@ func cellTexts(cells []json.RawMessage) (texts []string) {
 		if json.Unmarshal(cell, &text) != nil {
 			text = string(cell)
 		}
-		texts = append(texts, strings.TrimSpace(oneLine(text)))
+		texts = append(texts, strings.TrimSpace(human.OneLine(text)))
 	}
 	return texts
 }

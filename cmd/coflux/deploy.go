@@ -15,6 +15,10 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -103,7 +107,7 @@ func (o *deployOptions) run(ctx context.Context, a *app, args []string) error {
 			a.printError(err)
 			said = err.Error()
 		}
-		_ = sleep(ctx, watchPoll) // the loop looks whether it was interrupted
+		_ = wait.Sleep(ctx, watchPoll) // the loop looks whether it was interrupted
 	}
 	return nil
 }
@@ -157,7 +161,7 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 	}
 	current := before.Value[p.name]
 	if o.last > 0 && current.Version != o.last {
-		return nil, &hintError{fmt.Errorf("%w: version %d of %s is not yours", errOvertaken, current.Version, p.name), "'coflux deployments' shows the versions. Repeat the command to go on with yours"}
+		return nil, clierr.WithHint(fmt.Errorf("%w: version %d of %s is not yours", errOvertaken, current.Version, p.name), "'coflux deployments' shows the versions. Repeat the command to go on with yours")
 	}
 	if err := p.displaces(current); err != nil && !o.replace {
 		return nil, err
@@ -179,7 +183,7 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 		if err := o.checkRepairs(ctx, a, c, p, current); err != nil {
 			return nil, err
 		}
-		show("sending " + sizeText(float64(len(p.bundle.Content))))
+		show("sending " + human.FormatSize(float64(len(p.bundle.Content))))
 		if err := store(ctx, c, p.bundle.Key, p.bundle.Content); err != nil {
 			return nil, err
 		}
@@ -196,7 +200,7 @@ func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, wo
 		}
 		if err != nil {
 			if o.script && client.IsCode(err, client.CodeModuleServed) {
-				return nil, &hintError{errors.New(sentence(err)), "rename the file, or deploy the project that has it. With --replace, the file takes its place for new runs, and the schedules in its code stop"}
+				return nil, clierr.WithHint(errors.New(clierr.Message(err)), "rename the file, or deploy the project that has it. With --replace, the file takes its place for new runs, and the schedules in its code stop")
 			}
 			return nil, deployError(err, p.name)
 		}
@@ -229,14 +233,14 @@ func (p *project) is(d client.Deployment, spec json.RawMessage) bool {
 
 // store sends a blob that the mesh does not have.
 func store(ctx context.Context, c *client.Client, key string, content []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, max(submitPatience, time.Duration(len(content)/100_000)*time.Second))
+	ctx, cancel := context.WithTimeout(ctx, max(wait.RequestTimeout, time.Duration(len(content)/100_000)*time.Second))
 	defer cancel()
 	has, err := holds(ctx, c, key)
 	if err == nil && !has {
 		err = c.UploadBlob(ctx, key, bytes.NewReader(content))
 	}
 	if err != nil {
-		return fmt.Errorf("failed to send %s: %w", sizeText(float64(len(content))), err)
+		return fmt.Errorf("failed to send %s: %w", human.FormatSize(float64(len(content))), err)
 	}
 	return nil
 }
@@ -245,8 +249,8 @@ func store(ctx context.Context, c *client.Client, key string, content []byte) er
 func deployError(err error, name string) error {
 	var refused *client.Error
 	if errors.As(err, new(*client.LostError)) {
-		return &hintError{fmt.Errorf("failed to deploy %s: %w", name, err),
-			"No other node was asked to import the code, as it may be why that one ended. Look at the log of that node. 'coflux deployments' shows what is deployed"}
+		return clierr.WithHint(fmt.Errorf("failed to deploy %s: %w", name, err),
+			"No other node was asked to import the code, as it may be why that one ended. Look at the log of that node. 'coflux deployments' shows what is deployed")
 	}
 	if !errors.As(err, &refused) {
 		return fmt.Errorf("failed to deploy %s: %w", name, err)
@@ -255,14 +259,14 @@ func deployError(err error, name string) error {
 	_ = json.Unmarshal(refused.Details, &details) // what has none stays without
 	switch refused.Code {
 	case client.CodeDeployedMeanwhile:
-		return &hintError{errors.New(refused.Message), "'coflux deployments' shows the versions. Take over what changed, and repeat the command to deploy yours after it"}
+		return clierr.WithHint(errors.New(refused.Message), "'coflux deployments' shows the versions. Take over what changed, and repeat the command to deploy yours after it")
 	case client.CodeModuleServed:
-		return &hintError{errors.New(refused.Message), "rename yours, or put it into a package. If yours is to take its place for new runs, add --replace"}
+		return clierr.WithHint(errors.New(refused.Message), "rename yours, or put it into a package. If yours is to take its place for new runs, add --replace")
 	case client.CodeImportFailed:
 		if details.Traceback != "" {
-			return &hintError{fmt.Errorf("%s\n%s\nNothing was changed", strings.TrimRight(details.Traceback, "\n"), refused.Message), refused.Hint}
+			return clierr.WithHint(fmt.Errorf("%s\n%s\nNothing was changed", strings.TrimRight(details.Traceback, "\n"), refused.Message), refused.Hint)
 		}
-		return &hintError{fmt.Errorf("%s\nNothing was changed", refused.Message), refused.Hint}
+		return clierr.WithHint(fmt.Errorf("%s\nNothing was changed", refused.Message), refused.Hint)
 	}
 	return fmt.Errorf("failed to deploy %s: %w", name, err)
 }
@@ -279,7 +283,7 @@ func awaitNodes(ctx context.Context, c *client.Client, workspace string, version
 		}
 		now = doc.Value[version.Name]
 		if now.Version > version.Version {
-			return now, outcomeError{fmt.Errorf("%s %d was deployed, and replaced by version %d before all nodes had it", version.Name, version.Version, now.Version)}
+			return now, clierr.Failed(fmt.Errorf("%s %d was deployed, and replaced by version %d before all nodes had it", version.Name, version.Version, now.Version))
 		}
 		var busy []string
 		for _, node := range slices.Sorted(maps.Keys(now.Nodes)) {
@@ -291,8 +295,8 @@ func awaitNodes(ctx context.Context, c *client.Client, workspace string, version
 			return now, nil
 		}
 		show(strings.Join(busy, "; "))
-		if err := sleep(ctx, deployPoll); err != nil {
-			return now, outcomeError{fmt.Errorf("%s %d is deployed. Not all nodes have it yet: %s", version.Name, version.Version, strings.Join(busy, "; "))}
+		if err := wait.Sleep(ctx, deployPoll); err != nil {
+			return now, clierr.Failed(fmt.Errorf("%s %d is deployed. Not all nodes have it yet: %s", version.Name, version.Version, strings.Join(busy, "; ")))
 		}
 	}
 }
@@ -319,12 +323,12 @@ func (a *app) progress() func(string) {
 			}
 		}
 	}
-	s := &screen{out: a.stderr, size: a.size, plain: a.getenv("NO_COLOR") != ""}
+	s := &term.Screen{Out: a.stderr, Size: a.size, Plain: a.getenv("NO_COLOR") != ""}
 	return func(text string) {
 		if text == "" {
-			s.draw(nil)
+			s.Draw(nil)
 		} else {
-			s.draw([]line{{{dim, text}}})
+			s.Draw([]term.Line{{term.Dim(text)}})
 		}
 	}
 }
@@ -334,7 +338,7 @@ func (a *app) remind(text string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var printing sync.WaitGroup
 	printing.Go(func() {
-		for pause := lasting; sleep(ctx, pause) == nil; pause = lastingAgain {
+		for pause := lasting; wait.Sleep(ctx, pause) == nil; pause = lastingAgain {
 			a.say("waiting: %s", text)
 		}
 	})
@@ -362,9 +366,9 @@ func (a *app) printDeployment(d *deployment, took time.Duration) error {
 		a.say("%s", waitsFor(reason))
 	}
 	if !d.Changed {
-		_, err := fmt.Fprintf(a.stdout, "%s %d is deployed already, on %s\n", d.Name, d.Version, count(ready, "node"))
+		_, err := fmt.Fprintf(a.stdout, "%s %d is deployed already, on %s\n", d.Name, d.Version, human.Count(ready, "node"))
 		return err
 	}
-	_, err := fmt.Fprintf(a.stdout, "%s %d → %s: %s of code, %s   ready in %s\n", d.Name, d.Version, count(ready, "node"), humanize.Bytes(uint64(d.Size)), d.Environment, shortDuration(took))
+	_, err := fmt.Fprintf(a.stdout, "%s %d → %s: %s of code, %s   ready in %s\n", d.Name, d.Version, human.Count(ready, "node"), humanize.Bytes(uint64(d.Size)), d.Environment, human.FormatElapsed(took))
 	return err
 }

@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/environment"
 )
@@ -28,7 +30,7 @@ func (p *packages) String() string {
 	if p == nil {
 		return "with the Python of each node"
 	}
-	return fmt.Sprintf("environment from %s (%s, %d new)", p.From, count(p.Packages, "package"), p.New)
+	return fmt.Sprintf("environment from %s (%s, %d new)", p.From, human.Count(p.Packages, "package"), p.New)
 }
 
 // prepare chooses the packages that a project needs, for the nodes that serve the workspace now, and sends those that the mesh does not have. Packages that were
@@ -44,8 +46,8 @@ func (p *project) prepare(ctx context.Context, c *client.Client, workspace strin
 	}
 	all := installers(nodes.Value.Nodes, workspace)
 	if len(all) == 0 {
-		return nil, &hintError{fmt.Errorf("no node with Python serves the workspace %s, so nothing can run the code", workspace),
-			fmt.Sprintf("start one on a machine that has Python: coflux-node --join HOST:7946 --workspace %s", shellQuoted(workspace))}
+		return nil, clierr.WithHint(fmt.Errorf("no node with Python serves the workspace %s, so nothing can run the code", workspace),
+			fmt.Sprintf("start one on a machine that has Python: coflux-node --join HOST:7946 --workspace %s", human.ShellQuote(workspace)))
 	}
 	for _, v := range current.Versions {
 		var spec environment.Spec

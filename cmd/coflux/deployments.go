@@ -13,6 +13,9 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -87,7 +90,7 @@ func versionRow(name string, d client.Deployment, v client.DeploymentVersion) []
 	if v.CreatedBy != nil {
 		by = *v.CreatedBy
 	}
-	return []string{name, number, timeText(v.CreatedAt), by, humanize.Bytes(uint64(v.Size)), strconv.Itoa(v.Executions), strings.Join(v.Modules, ", ")}
+	return []string{name, number, human.FormatTime(v.CreatedAt), by, humanize.Bytes(uint64(v.Size)), strconv.Itoa(v.Executions), strings.Join(v.Modules, ", ")}
 }
 
 // rollbackOptions go back to an older version.
@@ -108,7 +111,7 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	}
 	d, known := doc.Value[args[0]]
 	if !known {
-		return &hintError{errors.New("there is no deployment " + args[0] + " in this workspace"), "'coflux deployments' lists them"}
+		return clierr.WithHint(errors.New("there is no deployment "+args[0]+" in this workspace"), "'coflux deployments' lists them")
 	}
 	var now client.Deployed
 	_, err = o.introduce(ctx, a, c, id, func(renames client.Renames) (err error) {
@@ -123,7 +126,7 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 
 // removeDeployment removes a deployment.
 func removeDeployment(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	ended, left, err := schedulesOf(ctx, c, id, args[0])
 	if err != nil {

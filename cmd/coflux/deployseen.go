@@ -8,6 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/jsonfile"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -33,7 +36,7 @@ func (a *app) seenVersions() seenVersions {
 func (s seenVersions) note(workspace, name string, version int) {
 	if key := workspace + "/" + name; s.file != "" && s.Versions[key] != version {
 		s.Versions[key] = version
-		_ = writePrivate(s.file, s.Versions)
+		_ = jsonfile.Write(s.file, s.Versions)
 	}
 }
 
@@ -51,7 +54,7 @@ func (s seenVersions) overtaken(workspace, name string, d client.Deployment, now
 		return nil
 	}
 	s.note(workspace, name, d.Version)
-	ago := shortDuration(now.Sub(time.UnixMilli(current.CreatedAt)))
-	return &hintError{fmt.Errorf("%s deployed version %d of %s %s ago, after version %d, the last one that you have seen. Nothing was changed", *current.CreatedBy, d.Version, name, ago, seen),
-		"take over what has changed, and repeat the command to deploy yours"}
+	ago := human.FormatElapsed(now.Sub(time.UnixMilli(current.CreatedAt)))
+	return clierr.WithHint(fmt.Errorf("%s deployed version %d of %s %s ago, after version %d, the last one that you have seen. Nothing was changed", *current.CreatedBy, d.Version, name, ago, seen),
+		"take over what has changed, and repeat the command to deploy yours")
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -86,7 +87,7 @@ func (o *renameOptions) ask(a *app, renamed map[string]string, before map[string
 		fmt.Fprint(a.stderr, "Carry over the state and pause? [Y/n] ")
 		answer, err := readLine()
 		if err != nil {
-			return false, outcomeError{errors.New("nothing was changed")}
+			return false, clierr.Failed(errors.New("nothing was changed"))
 		}
 		switch strings.ToLower(strings.TrimSpace(answer)) {
 		case "", "y", "yes":

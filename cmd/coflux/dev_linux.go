@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/localmesh"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/pyexec"
@@ -125,17 +127,17 @@ func (o *devOptions) start(a *app, usualPorts bool) (*localmesh.Mesh, error) {
 // up waits for the mesh, shows it, and runs the workflow or waits for Ctrl-C.
 func (o *devOptions) up(ctx context.Context, a *app, talk io.Writer, mesh *localmesh.Mesh, target string, arguments []string) error {
 	start := time.Now()
-	fmt.Fprintf(talk, "Starting %s in %s\n", count(o.nodes, "node"), mesh.Dir)
+	fmt.Fprintf(talk, "Starting %s in %s\n", human.Count(o.nodes, "node"), mesh.Dir)
 	if err := mesh.Ready(ctx, readyTimeout); err != nil {
 		if ctx.Err() != nil {
-			return outcomeError{errors.New("interrupted while starting")}
+			return clierr.Failed(errors.New("interrupted while starting"))
 		}
 		return err
 	}
 	if err := printMesh(ctx, a, talk, mesh); err != nil {
 		return err
 	}
-	fmt.Fprintf(talk, "Ready after %s\n", shortDuration(time.Since(start)))
+	fmt.Fprintf(talk, "Ready after %s\n", human.FormatElapsed(time.Since(start)))
 	if o.module != "" {
 		return o.runOnce(ctx, a, talk, mesh, target, arguments)
 	}
@@ -305,7 +307,7 @@ func (a *app) showRun(ctx context.Context, talk io.Writer, c *client.Client, wor
 	doc, err := a.watch(ctx, c, workspace, run, newDevView(a, talk, run, live), allDone)
 	switch {
 	case ctx.Err() != nil:
-		return outcomeError{fmt.Errorf("interrupted: run %s was left unfinished", run)}
+		return clierr.Failed(fmt.Errorf("interrupted: run %s was left unfinished", run))
 	case err != nil:
 		return fmt.Errorf("failed to watch run %s: %w", run, err)
 	}

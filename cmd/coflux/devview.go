@@ -9,6 +9,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -31,7 +34,7 @@ type devLines struct {
 
 func (v *devLines) update(doc *client.Run, _ []string) {
 	v.output(doc)
-	ids := sortedSteps(doc)
+	ids := runview.SortedSteps(doc)
 	slices.SortStableFunc(ids, func(x, y string) int { return cmp.Compare(lastChange(doc.Steps[x]), lastChange(doc.Steps[y])) })
 	for _, id := range ids {
 		s := doc.Steps[id]
@@ -46,7 +49,7 @@ func (v *devLines) update(doc *client.Run, _ []string) {
 
 // attempt tells how an attempt stands, once.
 func (v *devLines) attempt(s *client.Step, attempt int, e *client.Execution) {
-	state := stateOf(e)
+	state := runview.State(e)
 	word := map[string]string{"running": "started", "done": "done", "failed": "failed"}[state]
 	if state == "followed" {
 		word = e.Result.Type
@@ -55,22 +58,22 @@ func (v *devLines) attempt(s *client.Step, attempt int, e *client.Execution) {
 		return
 	}
 	v.told[e.ExecutionID] = state
-	l := line{{plain, fmt.Sprintf("%8s  %d:%d %s/%s  %s", shortDuration(time.Since(v.start)), s.StepNumber, attempt, s.Module, s.Target, word)}}
+	l := term.Line{term.Plain(fmt.Sprintf("%8s  %d:%d %s/%s  %s", human.FormatElapsed(time.Since(v.start)), s.StepNumber, attempt, s.Module, s.Target, word))}
 	if e.Node != nil {
-		l = append(l, span{plain, " on " + *e.Node})
+		l = append(l, term.Plain(" on "+*e.Node))
 	}
-	if d, ok := elapsed(e, time.Now()); ok && state != "running" {
-		l = append(l, span{plain, " in " + shortDuration(d)})
+	if d, ok := runview.Elapsed(e, time.Now()); ok && state != "running" {
+		l = append(l, term.Plain(" in "+human.FormatElapsed(d)))
 	}
 	if state == "failed" {
-		if note := resultNote(e.Result); note != "" {
-			l = append(l, span{plain, "  " + note})
+		if note := runview.ResultNote(e.Result); note != "" {
+			l = append(l, term.Plain("  "+note))
 		}
 		if e.Result.Retry != nil {
-			l = append(l, span{plain, ", to be tried again"})
+			l = append(l, term.Plain(", to be tried again"))
 		}
 	}
-	fmt.Fprintln(v.out, l.render(0, false))
+	fmt.Fprintln(v.out, l.Render(0, false))
 }
 
 // lastChange is when the latest attempt ended, or else when it began.
@@ -93,15 +96,15 @@ func (v *devLines) tick(doc *client.Run, now time.Time) {
 			fmt.Fprintln(v.out, printable(v.live.questions.text(q)))
 		}
 	}
-	for _, id := range sortedSteps(doc) {
+	for _, id := range runview.SortedSteps(doc) {
 		s := doc.Steps[id]
 		attempt, e := s.Latest()
-		if !stuck(e, now) || v.told[e.Reason] != "" {
+		if !runview.Stuck(e, now) || v.told[e.Reason] != "" {
 			continue
 		}
 		v.told[e.Reason] = "queued" // once, however many steps wait for the same
-		l := line{{plain, fmt.Sprintf("%8s  %d:%d %s/%s  queued: %s", shortDuration(time.Since(v.start)), s.StepNumber, attempt, s.Module, s.Target, e.Reason)}}
-		fmt.Fprintln(v.out, l.render(0, false))
+		l := term.Line{term.Plain(fmt.Sprintf("%8s  %d:%d %s/%s  queued: %s", human.FormatElapsed(time.Since(v.start)), s.StepNumber, attempt, s.Module, s.Target, e.Reason))}
+		fmt.Fprintln(v.out, l.Render(0, false))
 	}
 }
 
@@ -113,6 +116,6 @@ func (v *devLines) finish(doc *client.Run, _ time.Time) {
 
 func (v *devLines) output(doc *client.Run) {
 	for _, l := range v.live.output.take() {
-		fmt.Fprintln(v.out, l.line(doc).render(0, false))
+		fmt.Fprintln(v.out, l.line(doc).Render(0, false))
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -66,7 +67,7 @@ func busyText(d client.Drain) string {
 	if d.Busy == 0 {
 		return "Nothing runs there."
 	}
-	text := "It is still busy with " + count(d.Busy, "execution")
+	text := "It is still busy with " + human.Count(d.Busy, "execution")
 	if len(d.Runs) > 0 {
 		text += ", for example of " + strings.Join(d.Runs, ", ")
 	}

@@ -7,6 +7,8 @@ import (
 	"errors"
 
 	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 )
 
 // Nodes and workers guard their processes by means of Linux. On other systems coflux is the client of a mesh.
@@ -29,8 +31,8 @@ type elsewhereOptions struct{}
 func (o *elsewhereOptions) AddFlags(f *pflag.FlagSet) { f.ParseErrorsAllowlist.UnknownFlags = true }
 
 func (o *elsewhereOptions) run(context.Context, *app, []string) error {
-	return &hintError{errors.New("this command needs Linux, because it runs Python as a node does"),
-		"the other commands work here: --host or COFLUX_HOST names a node of the mesh"}
+	return clierr.WithHint(errors.New("this command needs Linux, because it runs Python as a node does"),
+		"the other commands work here: --host or COFLUX_HOST names a node of the mesh")
 }
 
 type (

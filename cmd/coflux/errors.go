@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/json"
@@ -10,11 +9,11 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"strings"
 	"syscall"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
@@ -34,11 +33,6 @@ type exitError struct{ code int }
 
 func (e *exitError) Error() string { return fmt.Sprintf("exit status %d", e.code) }
 
-// outcomeError says that something was tried and did not work out.
-type outcomeError struct{ error }
-
-func (e outcomeError) Unwrap() error { return e.error }
-
 // usageError is a mistake in the flags or arguments of a command.
 type usageError struct {
 	cmd *command // nil if no command was found
@@ -46,15 +40,6 @@ type usageError struct {
 }
 
 func (e *usageError) Error() string { return e.msg }
-
-// hintError carries what to do about an error.
-type hintError struct {
-	err  error
-	hint string
-}
-
-func (e *hintError) Error() string { return e.err.Error() }
-func (e *hintError) Unwrap() error { return e.err }
 
 // windowsRefused is WSAECONNREFUSED. No other system has an error of this number.
 const windowsRefused = syscall.Errno(10061)
@@ -69,7 +54,7 @@ func statusOf(err error) int {
 		return 0
 	case errors.As(err, &exit):
 		return exit.code
-	case errors.Is(err, errQuiet), errors.Is(err, context.Canceled), errors.As(err, new(outcomeError)):
+	case errors.Is(err, errQuiet), errors.Is(err, context.Canceled), errors.As(err, new(clierr.OutcomeError)):
 		return statusFailed
 	case errors.As(err, &refused) && (refused.Status == http.StatusServiceUnavailable || refused.Status == http.StatusBadGateway || refused.Status == http.StatusGatewayTimeout):
 		return statusNoAnswer
@@ -102,7 +87,7 @@ type errorDocument struct {
 var codes = map[int]string{statusFailed: "failed", statusWrong: "wrong_call", statusNoAnswer: "no_answer"}
 
 func (a *app) printError(err error) {
-	text, hint := sentence(err), hintFor(err)
+	text, hint := clierr.Message(err), hintFor(err)
 	if a.json() {
 		doc := errorDocument{Error: codes[statusOf(err)], Message: text, Hint: hint}
 		if refused := (*client.Error)(nil); errors.As(err, &refused) && refused.Code != "" {
@@ -119,28 +104,10 @@ func (a *app) printError(err error) {
 	}
 }
 
-// sentence is an error for people: a refusal of a node without its code, which is for programs, and a failed request without its layers.
-func sentence(err error) string {
-	text := err.Error()
-	if refused := (*client.Error)(nil); errors.As(err, &refused) && refused.Code != "" && (refused.Message != "" || len(refused.Details) == 0) {
-		text = strings.Replace(text, refused.Error(), cmp.Or(refused.Message, strings.ReplaceAll(refused.Code, "_", " ")), 1)
-	}
-	if request := (*url.Error)(nil); errors.As(err, &request) {
-		reason := request.Err
-		for inner := reason; inner != nil; inner = errors.Unwrap(inner) {
-			reason = inner
-		}
-		if at, parseErr := url.Parse(request.URL); parseErr == nil {
-			text = strings.Replace(text, "request failed: "+request.Error(), fmt.Sprintf("the node at %s cannot be reached: %v", at.Host, reason), 1)
-		}
-	}
-	return text
-}
-
 func hintFor(err error) string {
-	var hint *hintError
+	var hint *clierr.HintError
 	if errors.As(err, &hint) {
-		return hint.hint
+		return hint.Hint
 	}
 	var refused *client.Error
 	var usage *usageError

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -24,7 +25,7 @@ func TestStatusOf(t *testing.T) {
 		{errQuiet, 1},
 		{context.Canceled, 1},
 		{&fs.PathError{Op: "write", Path: "f", Err: errors.New("disk full")}, 1},
-		{&hintError{outcomeError{errors.New("2 runs failed")}, "run them again"}, 1},
+		{clierr.WithHint(clierr.Failed(errors.New("2 runs failed")), "run them again"), 1},
 		{&client.Error{Status: 500, Code: "internal"}, 1},
 		{errors.New("--memo and --no-memo exclude each other"), 2},
 		{&usageError{nil, "unknown flag"}, 2},
@@ -33,7 +34,7 @@ func TestStatusOf(t *testing.T) {
 		{fmt.Errorf("failed to submit workflow: %w", &client.Error{Status: 400, Code: client.CodeBadRequest}), 2},
 		{&client.Error{Status: 401, Code: client.CodeUnauthorized}, 2},
 		{&client.Error{Status: 503, Code: client.CodeNoQuorum}, 3},
-		{&hintError{&client.SilentError{Base: "http://n1"}, "ask another node"}, 3},
+		{clierr.WithHint(&client.SilentError{Base: "http://n1"}, "ask another node"), 3},
 		{&client.LostError{Node: "http://n1", Err: errors.New("EOF")}, 3},
 		{&exitError{7}, 7},
 	} {

@@ -13,6 +13,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 )
@@ -57,11 +59,11 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 	case err != nil:
 		return err
 	case o.useLocalResult && !o.done:
-		return &hintError{errors.New("--use-local-result is an option of --done"), "add --done to let the run go on"}
+		return clierr.WithHint(errors.New("--use-local-result is an option of --done"), "add --done to let the run go on")
 	case b == nil && (word == "" || o.done):
-		return &hintError{errors.New("no step was fetched into this folder"), "'coflux fix RUN' fetches the one that has failed, into the folder fix-RUN"}
+		return clierr.WithHint(errors.New("no step was fetched into this folder"), "'coflux fix RUN' fetches the one that has failed, into the folder fix-RUN")
 	case b != nil && (o.current || o.python != ""):
-		return &hintError{fmt.Errorf("the step is in %s already", shownDir(b.dir)), "move that folder away to fetch it anew"}
+		return clierr.WithHint(fmt.Errorf("the step is in %s already", human.ShortPath(b.dir)), "move that folder away to fetch it anew")
 	case o.done:
 		return o.finish(ctx, a, b)
 	case b == nil:
@@ -78,7 +80,7 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 		return a.printJSONValue(map[string]any{"folder": b.dir, "stepId": b.Step, "python": b.Python, "differences": b.Differences})
 	}
 	if o.noRun {
-		a.say("To run it: %s %s", shellQuoted(b.Python), shellQuoted(filepath.Join(shownDir(b.dir), debugScript)))
+		a.say("To run it: %s %s", human.ShellQuote(b.Python), human.ShellQuote(filepath.Join(human.ShortPath(b.dir), debugScript)))
 		return nil
 	}
 	return b.debug(a)
@@ -129,17 +131,17 @@ func (b *workbench) debug(a *app) error {
 	}
 	err := cmd.Run()
 	here := ""
-	if shownDir(b.dir) != "." {
+	if human.ShortPath(b.dir) != "." {
 		here = " " + b.Word
 	}
-	if above := shownDir(filepath.Dir(b.dir)); here != "" && above != "." {
-		here += " --dir " + shellQuoted(above)
+	if above := human.ShortPath(filepath.Dir(b.dir)); here != "" && above != "." {
+		here += " --dir " + human.ShellQuote(above)
 	}
 	if errors.As(err, new(*exec.ExitError)) {
 		if a.password == nil {
 			a.say("No debugger opens, because there is no terminal in which you could type to it.")
 		}
-		a.say("Change the code in %s%c, and run the step again with 'coflux fix%s'.", shownDir(b.code()), filepath.Separator, here)
+		a.say("Change the code in %s%c, and run the step again with 'coflux fix%s'.", human.ShortPath(b.code()), filepath.Separator, here)
 		return errQuiet
 	}
 	if err == nil {
@@ -203,7 +205,7 @@ func (b *workbench) deploy(ctx context.Context, a *app, c *client.Client, worksp
 	}
 	changed := changedFiles(b.Files, now)
 	if len(changed) == 0 {
-		a.say("No file in %s was changed, so nothing is deployed: the run goes on with the current version of %s.", shownDir(b.code()), b.Deployment)
+		a.say("No file in %s was changed, so nothing is deployed: the run goes on with the current version of %s.", human.ShortPath(b.code()), b.Deployment)
 		return nil
 	}
 	all, err := c.Deployments(ctx, workspace)
@@ -212,8 +214,8 @@ func (b *workbench) deploy(ctx context.Context, a *app, c *client.Client, worksp
 	}
 	current := all.Value[b.Deployment]
 	if key := versionOf(current, current.Version).Bundle; key != b.Bundle && key != p.bundle.Key {
-		return &hintError{fmt.Errorf("version %d of %s has other code than this folder began with, and your change would take that back", current.Version, b.Deployment),
-			fmt.Sprintf("move the folder away, fetch the step with 'coflux fix %s --current', and change %s there", b.Word, strings.Join(changed, ", "))}
+		return clierr.WithHint(fmt.Errorf("version %d of %s has other code than this folder began with, and your change would take that back", current.Version, b.Deployment),
+			fmt.Sprintf("move the folder away, fetch the step with 'coflux fix %s --current', and change %s there", b.Word, strings.Join(changed, ", ")))
 	}
 	a.seenVersions().note(workspace, b.Deployment, current.Version)
 	d, err := (&deployOptions{last: current.Version, script: b.Script, repair: true}).deploy(ctx, a, c, workspace, p)

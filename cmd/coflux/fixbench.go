@@ -11,6 +11,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/jsonfile"
 )
 
 // What is in the folder of 'coflux fix'. The package coflux reads it in _bench.py.
@@ -94,7 +96,7 @@ func (b *workbench) code() string {
 	return filepath.Join(b.dir, b.Code)
 }
 
-func (b *workbench) save() error { return writePrivate(b.own(benchFile), b) }
+func (b *workbench) save() error { return jsonfile.Write(b.own(benchFile), b) }
 
 // digests tell the contents of files apart. Of a link, the target counts.
 func digests(dir string, names []string) (map[string]string, error) {

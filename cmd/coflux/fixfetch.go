@@ -14,6 +14,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/download"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/jsonfile"
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
@@ -99,7 +104,7 @@ func (o *fixOptions) fetch(ctx context.Context, a *app, word string) (_ *workben
 		return nil, err
 	}
 	show("")
-	a.say("Fetched step %s, %s, into %s.", f.Step, callText(f.step.Step), shownDir(dir))
+	a.say("Fetched step %s, %s, into %s.", f.Step, runview.CallText(f.step.Step), human.ShortPath(dir))
 	return f.workbench, nil
 }
 
@@ -222,12 +227,12 @@ func (thisUser) MakeDir(dir string) error { return os.Mkdir(dir, 0o755) }
 func (thisUser) Remove(dir string) error  { return os.RemoveAll(dir) }
 
 func (f *fetcher) download(ctx context.Context, dir string, files map[string]client.AssetFile) error {
-	d, err := newDownload(dir, true, f.c)
+	d, err := download.Open(dir, true, f.c)
 	if err != nil {
 		return err
 	}
-	defer d.close()
-	return d.all(ctx, slices.Sorted(maps.Keys(files)), files, func(string) {})
+	defer d.Close()
+	return d.Fetch(ctx, slices.Sorted(maps.Keys(files)), files, func(string) {})
 }
 
 // needsBatches reports whether the step is a finished batch, or has called batches.
@@ -251,7 +256,7 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 	f.HashSeed = doc.Value.HashSeed
 	all := slices.Concat(doc.Value.Arguments, slices.Collect(maps.Values(doc.Value.Results)))
 	if doc.Value.Batches == nil && f.needsBatches(ctx) {
-		return &hintError{errors.New("the node is too old to send the results of batches, so items that have succeeded would run again on this machine"), "upgrade it, or name a newer node with --host"}
+		return clierr.WithHint(errors.New("the node is too old to send the results of batches, so items that have succeeded would run again on this machine"), "upgrade it, or name a newer node with --host")
 	}
 	for _, call := range slices.Concat(doc.Value.Calls, doc.Value.Batches) {
 		all = append(append(all, call.Arguments...), call.Result)
@@ -293,5 +298,5 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 	if len(f.step.Checkpoints) > 0 {
 		f.differs("it begins without its checkpoints")
 	}
-	return errors.Join(f.download(ctx, f.own("blobs"), blobs), writePrivate(f.own("values.json"), json.RawMessage(doc.Raw)), writePrivate(f.own("assets.json"), assets))
+	return errors.Join(f.download(ctx, f.own("blobs"), blobs), jsonfile.Write(f.own("values.json"), json.RawMessage(doc.Raw)), jsonfile.Write(f.own("assets.json"), assets))
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -45,9 +46,9 @@ func (o *fixOptions) chooseLocalResult(a *app, b *workbench, target string) (*lo
 	case err != nil:
 		return nil, err
 	case o.useLocalResult && local == nil:
-		return nil, &hintError{fmt.Errorf("%s has not succeeded on this machine, so there is no local result", target), "run it with 'coflux fix' first, or leave --use-local-result out"}
+		return nil, clierr.WithHint(fmt.Errorf("%s has not succeeded on this machine, so there is no local result", target), "run it with 'coflux fix' first, or leave --use-local-result out")
 	case o.useLocalResult && local.Problem != "":
-		return nil, &hintError{fmt.Errorf("the local result of %s cannot be used: %s", target, local.Problem), "leave --use-local-result out to run the step again in the mesh"}
+		return nil, clierr.WithHint(fmt.Errorf("the local result of %s cannot be used: %s", target, local.Problem), "leave --use-local-result out to run the step again in the mesh")
 	case o.useLocalResult || local == nil:
 		return local, nil
 	}
@@ -74,7 +75,7 @@ func (o *fixOptions) chooseLocalResult(a *app, b *workbench, target string) (*lo
 	case err == nil && (answer == "r" || answer == "run"):
 		return nil, nil
 	}
-	return nil, outcomeError{errors.New("nothing was changed")}
+	return nil, clierr.Failed(errors.New("nothing was changed"))
 }
 
 // upload sends the blobs of the result to the mesh.

@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghint"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -29,14 +31,14 @@ func showHistory(ctx context.Context, a *app, c *client.Client, _ []string) erro
 	for _, w := range records {
 		oldest := "-"
 		if w.Oldest != nil {
-			oldest = timeText(*w.Oldest)
+			oldest = human.FormatTime(*w.Oldest)
 		}
-		rows = append(rows, []string{w.Name, strconv.Itoa(w.Runs), strconv.Itoa(w.Packs), sizeText(float64(w.Bytes)), oldest, strconv.Itoa(w.Removed),
-			spanText(w.KeepMs), fmt.Sprintf("%d runs, %s", w.KeepRuns, sizeText(float64(w.KeepBytes)))})
+		rows = append(rows, []string{w.Name, strconv.Itoa(w.Runs), strconv.Itoa(w.Packs), human.FormatSize(float64(w.Bytes)), oldest, strconv.Itoa(w.Removed),
+			human.FormatDuration(w.KeepMs), fmt.Sprintf("%d runs, %s", w.KeepRuns, human.FormatSize(float64(w.KeepBytes)))})
 		for _, name := range slices.Sorted(maps.Keys(w.Workflows)) {
 			age, most := "", ""
 			if k := w.Workflows[name].KeepMs; k != nil {
-				age = spanText(*k)
+				age = human.FormatDuration(*k)
 			}
 			if k := w.Workflows[name].KeepRuns; k != nil {
 				most = fmt.Sprintf("%d runs", *k)
@@ -47,7 +49,7 @@ func showHistory(ctx context.Context, a *app, c *client.Client, _ []string) erro
 	if err := a.table(rows); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(a.stdout, "Finished runs leave memory after %s.\n", spanText(doc.Value.ArchiveAfterMs))
+	_, err = fmt.Fprintf(a.stdout, "Finished runs leave memory after %s.\n", human.FormatDuration(doc.Value.ArchiveAfterMs))
 	return err
 }
 
@@ -85,7 +87,7 @@ func (o *historySetOptions) run(ctx context.Context, a *app, _ []string) error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := c.SetHistory(ctx, change); err != nil {
 		return err
@@ -105,7 +107,7 @@ func (o *historySetOptions) change() (h client.HistoryChange, err error) {
 	h.Workflow = o.workflow
 	for name, to := range map[string]**int64{"archive-after": &h.ArchiveAfterMs, "keep": &h.KeepMs} {
 		if o.flags.Changed(name) {
-			ms, err := timeOf(o.flags.Lookup(name).Value.String())
+			ms, err := human.ParseDuration(o.flags.Lookup(name).Value.String())
 			if err != nil {
 				return h, fmt.Errorf("--%s: %w", name, err)
 			}

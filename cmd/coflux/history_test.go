@@ -1,11 +1,15 @@
 package main
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+)
 
 func TestTimesAndSizes(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]int64{"90d": 7_776_000_000, "1.5d": 129_600_000, "36h": 129_600_000, "5m": 300_000, "30s": 30_000, "0s": 0} {
-		if got, err := timeOf(text); err != nil || got != want {
+		if got, err := human.ParseDuration(text); err != nil || got != want {
 			t.Errorf("%s is %d ms, want %d (%v)", text, got, want, err)
 		}
 	}
@@ -15,7 +19,7 @@ func TestTimesAndSizes(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{"", "d", "-1d", "x", "5", "-5s"} {
-		if got, err := timeOf(bad); err == nil {
+		if got, err := human.ParseDuration(bad); err == nil {
 			t.Errorf("time %q is %d", bad, got)
 		}
 	}
@@ -25,7 +29,7 @@ func TestTimesAndSizes(t *testing.T) {
 		}
 	}
 	for ms, want := range map[int64]string{7_776_000_000: "90 days", 129_600_000: "36h", 300_000: "5m", 1000: "1s", 90_000: "1m30s", 5_400_000: "1h30m"} {
-		if got := spanText(ms); got != want {
+		if got := human.FormatDuration(ms); got != want {
 			t.Errorf("%d ms are %q, want %q", ms, got, want)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -77,7 +79,7 @@ func (a *app) inputRows(ctx context.Context, c *client.Client, inputs map[string
 		if prompt == "" && in.Title != nil {
 			prompt = *in.Title
 		}
-		rows = append(rows, []string{id, in.RunID, tagsText(in.Requires), timeText(in.CreatedAt), cmp.Or(prompt, "-")})
+		rows = append(rows, []string{id, in.RunID, tagsText(in.Requires), human.FormatTime(in.CreatedAt), cmp.Or(prompt, "-")})
 	}
 	return rows
 }
@@ -123,13 +125,13 @@ func printInput(out io.Writer, id, prompt string, in *client.Input) error {
 		field("Title", *in.Title)
 	}
 	field("Key", key)
-	field("Created", timeText(in.CreatedAt))
+	field("Created", human.FormatTime(in.CreatedAt))
 	field("Requires", tagsText(in.Requires))
 	field("Prompt", prompt)
 	field("Schema", schema)
 	field("Status", status)
 	if r := in.Response; r != nil {
-		when := timeText(r.CreatedAt)
+		when := human.FormatTime(r.CreatedAt)
 		if r.CreatedBy != nil {
 			when += " by " + cmp.Or(r.CreatedBy.Name, r.CreatedBy.ExternalID)
 		}
@@ -159,7 +161,7 @@ func indented(text json.RawMessage) string {
 func promptText(ctx context.Context, c *client.Client, in *client.Input) (string, error) {
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(in.Placeholders)) {
-		text, err := shownText(ctx, c, in.Placeholders[name])
+		text, err := human.ValueText(ctx, c, in.Placeholders[name])
 		if err != nil {
 			return "", err
 		}
@@ -205,7 +207,7 @@ func (a *app) endInput(ctx context.Context, id, did string, end func(context.Con
 	if err != nil {
 		return err
 	}
-	patient, cancel := context.WithTimeout(ctx, submitPatience)
+	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := end(patient, c); err != nil {
 		return err

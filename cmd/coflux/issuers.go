@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
@@ -49,7 +50,7 @@ func (o *issuersAddOptions) run(ctx context.Context, a *app, c *client.Client, a
 		q.Grants = append(q.Grants, g)
 	}
 	if len(q.Grants) == 0 {
-		return &hintError{errors.New("say what the users of the provider may do"), "for example --grant 'admin if email=you@example.com', or --grant read for all of them"}
+		return clierr.WithHint(errors.New("say what the users of the provider may do"), "for example --grant 'admin if email=you@example.com', or --grant read for all of them")
 	}
 	if o.secretFile != "" {
 		text, err := decode.File(o.secretFile)
@@ -91,7 +92,7 @@ func parseGrant(text string) (g client.Grant, err error) {
 	claim, value, compared := strings.Cut(condition, "=")
 	g.Claim, g.Value = strings.TrimSpace(claim), strings.TrimSpace(value)
 	if g.Role == "" || strings.Contains(g.Role, " ") || conditional && (!compared || g.Claim == "") {
-		return g, &hintError{fmt.Errorf("--grant %q cannot be understood", text), "write 'ROLE', 'ROLE if CLAIM=VALUE' or 'ROLE in WORKSPACES if CLAIM=VALUE', for example 'submit in team/* if groups=dev'"}
+		return g, clierr.WithHint(fmt.Errorf("--grant %q cannot be understood", text), "write 'ROLE', 'ROLE if CLAIM=VALUE' or 'ROLE in WORKSPACES if CLAIM=VALUE', for example 'submit in team/* if groups=dev'")
 	}
 	return g, nil
 }

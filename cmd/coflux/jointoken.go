@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 )
 
 const joinTokenHelp = `Prints the command that adds a machine to the mesh. Run it there, with what else the node is to have, for example --repo and --path.
@@ -22,7 +24,7 @@ type joinTokenOptions struct {
 func (o *joinTokenOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.uses, "uses", 10, "let up to `N` machines join")
 	o.ttl = time.Hour
-	f.Var((*spanValue)(&o.ttl), "ttl", "the token is valid for this `DURATION`")
+	f.Var((*human.DurationFlag)(&o.ttl), "ttl", "the token is valid for this `DURATION`")
 }
 
 func (o *joinTokenOptions) run(ctx context.Context, a *app, _ []string) error {

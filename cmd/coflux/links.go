@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -29,7 +30,7 @@ func (o *linksCreateOptions) run(ctx context.Context, a *app, args []string) err
 	if o.expires == "" {
 		return errors.New("a link needs an end: add --expires 14d, or --expires 2027-01-31")
 	}
-	until, err := futureOf(o.expires, a.now())
+	until, err := human.ParseFuture(o.expires, a.now())
 	if err != nil {
 		return fmt.Errorf("--expires: %w", err)
 	}

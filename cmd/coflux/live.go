@@ -3,6 +3,9 @@ package main
 import (
 	"context"
 	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 )
 
 // liveEvery is how often a live view looks again.
@@ -23,16 +26,16 @@ func (a *app) showTable(ctx context.Context, watch bool, empty string, read func
 		case !live:
 			return a.printList(raw, rows, empty)
 		}
-		lines := []line{{{dim, empty}}}
+		lines := []term.Line{{term.Dim(empty)}}
 		if len(rows) > 1 {
 			width, _ := a.size()
 			var left []string
-			if lines, left = tableLines(rows, width-1, a.now()); len(left) > 0 {
-				lines = append(lines, line{{dim, tooNarrow(left)}})
+			if lines, left = term.Table(rows, width-1, a.now()); len(left) > 0 {
+				lines = append(lines, term.Line{term.Dim(term.OmittedNote(left))})
 			}
 		}
-		s.draw(lines)
-		if err := sleep(ctx, liveEvery); err != nil {
+		s.Draw(lines)
+		if err := wait.Sleep(ctx, liveEvery); err != nil {
 			return nil
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
@@ -96,7 +97,7 @@ func (o *logsOptions) once(ctx context.Context, a *app, c *client.Client, q clie
 // sayMissing says that a log may have more lines than were printed.
 func (a *app) sayMissing(silent int) {
 	if silent > 0 {
-		fmt.Fprintf(a.stderr, "%s did not answer and may have more lines: 'coflux nodes' shows them\n", count(silent, "node"))
+		fmt.Fprintf(a.stderr, "%s did not answer and may have more lines: 'coflux nodes' shows them\n", human.Count(silent, "node"))
 	}
 }
 

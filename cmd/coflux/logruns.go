@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -146,7 +147,7 @@ func (t *logTree) follow(ctx context.Context, root string, f func([]client.LogEn
 	for _, r := range t.runs {
 		begin(r)
 	}
-	for sleep(ctx, calledEvery) == nil {
+	for wait.Sleep(ctx, calledEvery) == nil {
 		fresh, err := t.discover(ctx, root)
 		if err != nil && ctx.Err() == nil && !client.IsCode(err, client.CodeNoQuorum) {
 			return err

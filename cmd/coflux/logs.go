@@ -15,6 +15,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -59,7 +62,7 @@ func parseLevel(name string) (int, error) {
 
 // logsFrom reads --from, which also takes small numbers of milliseconds: scripts begin with 0.
 func logsFrom(text string, now time.Time) (int64, error) {
-	at, err := pastOf(text, now)
+	at, err := human.ParsePast(text, now)
 	if ms, wrong := strconv.ParseInt(text, 10, 64); wrong == nil && (err != nil || ms == 0) {
 		return ms, nil
 	}
@@ -160,7 +163,7 @@ func printEnd(w io.Writer, doc *client.Run, of string) error {
 	if err != nil {
 		return err
 	}
-	if x, err := e.find(doc); err == nil && stateOf(x) == "failed" {
+	if x, err := e.find(doc); err == nil && runview.State(x) == "failed" {
 		fmt.Fprintln(w, printable(failureText(x.Result)))
 	}
 	return nil
@@ -268,7 +271,7 @@ type logPrinter struct {
 
 // levels are the names and, for a terminal, the bullet's styles.
 var levels = []struct{ name, style string }{
-	{"DEBUG", dim}, {"STDOUT", plain}, {"INFO", cyan}, {"STDERR", yellow}, {"WARN", yellow}, {"ERROR", red},
+	{"DEBUG", term.StyleDim}, {"STDOUT", term.StylePlain}, {"INFO", term.StyleCyan}, {"STDERR", term.StyleYellow}, {"WARN", term.StyleYellow}, {"ERROR", term.StyleRed},
 }
 
 func (p *logPrinter) print(ctx context.Context, entries []client.LogEntry) error {
@@ -276,28 +279,28 @@ func (p *logPrinter) print(ctx context.Context, entries []client.LogEntry) error
 		at := time.UnixMilli(e.Timestamp)
 		if d := at.Format("2006-01-02 MST"); d != p.date {
 			p.date = d
-			fmt.Fprintln(p.out, line{{dim, "-- " + d + " --"}}.render(0, p.colour))
+			fmt.Fprintln(p.out, term.Line{term.Dim("-- " + d + " --")}.Render(0, p.colour))
 		}
 		if e.ExecutionID != p.exe && !p.inLine {
 			p.exe = e.ExecutionID
-			fmt.Fprintln(p.out, line{{bold, p.title(ctx, e.ExecutionID)}}.render(0, p.colour))
+			fmt.Fprintln(p.out, term.Line{term.Bold(p.title(ctx, e.ExecutionID))}.Render(0, p.colour))
 		}
 		text, err := logText(ctx, p.client, e)
 		if err != nil {
 			return err
 		}
-		level := struct{ name, style string }{fmt.Sprint(e.Level), plain}
+		level := struct{ name, style string }{fmt.Sprint(e.Level), term.StylePlain}
 		if e.Level >= 0 && e.Level < len(levels) {
 			level = levels[e.Level]
 		}
-		mark := span{plain, fmt.Sprintf("%-6s ", level.name)}
+		mark := term.Plain(fmt.Sprintf("%-6s ", level.name))
 		if p.colour {
-			mark = span{level.style, "● "}
+			mark = term.Span{Style: level.style, Text: "● "}
 		}
-		head := line{{dim, at.Format("15:04:05.000") + " "}, mark}.render(0, p.colour)
+		head := term.Line{term.Dim(at.Format("15:04:05.000") + " "), mark}.Render(0, p.colour)
 		if p.inLine {
 			run, _, _ := strings.Cut(e.ExecutionID, ":")
-			head += line{{dim, run + " " + p.title(ctx, e.ExecutionID) + " │ "}}.render(0, p.colour)
+			head += term.Line{term.Dim(run + " " + p.title(ctx, e.ExecutionID) + " │ ")}.Render(0, p.colour)
 		}
 		if _, err := fmt.Fprintln(p.out, head+p.text(text)); err != nil {
 			return err
@@ -341,14 +344,14 @@ func logText(ctx context.Context, c *client.Client, e client.LogEntry) (text str
 		}
 		used[name] = true
 		var shown string
-		shown, err = shownText(ctx, c, &v)
+		shown, err = human.ValueText(ctx, c, &v)
 		return shown
 	})
 	for _, name := range slices.Sorted(maps.Keys(e.Values)) {
 		if v := e.Values[name]; err == nil && !used[name] {
 			var shown string
-			shown, err = jsonText(ctx, c, &v)
-			text = strings.TrimSpace(text + " " + name + "=" + oneLine(shown))
+			shown, err = human.ValueJSON(ctx, c, &v)
+			text = strings.TrimSpace(text + " " + name + "=" + human.OneLine(shown))
 		}
 	}
 	return text, err

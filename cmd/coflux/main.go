@@ -14,8 +14,9 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
-	"golang.org/x/term"
+	xterm "golang.org/x/term"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghint"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
@@ -35,17 +36,17 @@ func Main() int {
 	context.AfterFunc(ctx, stop)
 	a := &app{
 		stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, env: os.LookupEnv, now: time.Now,
-		stdoutTTY: term.IsTerminal(int(os.Stdout.Fd())), stderrTTY: term.IsTerminal(int(os.Stderr.Fd())),
+		stdoutTTY: xterm.IsTerminal(int(os.Stdout.Fd())), stderrTTY: xterm.IsTerminal(int(os.Stderr.Fd())),
 		size: func() (int, int) {
 			for _, f := range []*os.File{os.Stdout, os.Stderr} {
-				if w, h, err := term.GetSize(int(f.Fd())); err == nil && w > 0 && h > 0 {
+				if w, h, err := xterm.GetSize(int(f.Fd())); err == nil && w > 0 && h > 0 {
 					return w, h
 				}
 			}
 			return 80, 24
 		},
 	}
-	if term.IsTerminal(int(os.Stdin.Fd())) {
+	if xterm.IsTerminal(int(os.Stdin.Fd())) {
 		a.password = readPassword
 		if a.stdoutTTY {
 			a.readLine = readLine
@@ -199,5 +200,5 @@ func unknownCommand(words []string) error {
 	if meant := similarCommand(words); meant != "" {
 		hint = fmt.Sprintf("did you mean 'coflux %s'? %s", meant, hint)
 	}
-	return &hintError{fmt.Errorf("unknown command %q", name), hint}
+	return clierr.WithHint(fmt.Errorf("unknown command %q", name), hint)
 }

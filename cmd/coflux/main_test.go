@@ -20,6 +20,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 	"github.com/coflux-mesh/coflux/pyexec/testpython"
@@ -165,8 +167,8 @@ func TestTreeLines(t *testing.T) {
 	doc.Steps["R1:4"].Arguments[1].References = []client.Reference{{Type: "fragment"}}
 	doc.Steps["R1:6"].Arguments = []client.Value{raw("7")}
 	var got []string
-	for _, l := range treeLines("R1", doc, time.UnixMilli(fakeCreated+2010), nil) {
-		got = append(got, l.render(0, false))
+	for _, l := range runview.Tree("R1", doc, time.UnixMilli(fakeCreated+2010), nil) {
+		got = append(got, l.Render(0, false))
 	}
 	want := []string{
 		"◐ 1:1 example1.repo/fan_out [R1]  n1  2.0s  Running...",
@@ -176,28 +178,6 @@ func TestTreeLines(t *testing.T) {
 		"  ◐ 5:2 example1.repo/retried  n5  2.0s  Running...",
 		"    ◐ 6:1 example1.repo/child(7)  n6  858ms  [R2] Running...",
 	}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
-	}
-}
-
-// Below a step are the streams that it writes and the checkpoints that it keeps.
-func TestTreeOfStreams(t *testing.T) {
-	t.Parallel()
-	doc := decodeRun(t, fakeRun(fakeStep("R1", 1, "rows", "null", "", valueOK)))
-	step := doc.Steps["R1:1"]
-	step.Streams = map[string]client.StreamFacts{"R1:1_0": {State: "open", Length: 1}, "R1:1_1": {State: "errored", Length: 20}}
-	step.Checkpoints = map[string]client.Value{"large": {Type: "blob", Size: 5000}, "page": {Type: "raw", Data: []byte("7")}}
-	for i := range maxHanded {
-		step.Checkpoints[fmt.Sprint("x", i)] = client.Value{Type: "raw", Data: []byte(`"` + strings.Repeat("a", 99) + `"`)}
-	}
-	var got []string
-	for _, l := range treeLines("R1", doc, time.UnixMilli(fakeCreated+2010), nil)[1:] {
-		got = append(got, l.render(0, false))
-	}
-	long := ` = "` + strings.Repeat("a", maxCheckpoint-1) + "…"
-	want := []string{"  stream R1:1_0 1 item, open", "  stream R1:1_1 20 items, ended (errored)", `  checkpoint "large" = 4.9KiB`, `  checkpoint "page" = 7`,
-		`  checkpoint "x0"` + long, `  checkpoint "x1"` + long, `  checkpoint "x2"` + long, "  and 2 checkpoints more"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
@@ -214,8 +194,8 @@ func TestTreeOfRetries(t *testing.T) {
 			at := strings.LastIndex(text, `"executeAfter":null`)
 			text = text[:at] + `"executeAfter":` + fmt.Sprint(fakeCreated+5010) + text[at+len(`"executeAfter":null`):]
 		}
-		for _, l := range treeLines("R1", decodeRun(t, text), time.UnixMilli(fakeCreated+2010), nil) {
-			got = append(got, l.render(0, false))
+		for _, l := range runview.Tree("R1", decodeRun(t, text), time.UnixMilli(fakeCreated+2010), nil) {
+			got = append(got, l.Render(0, false))
 		}
 	}
 	want := []string{
@@ -234,7 +214,7 @@ func TestALossIsSaidInWords(t *testing.T) {
 	t.Parallel()
 	for kind, want := range map[string]string{"abandoned": "after the loss of a node", "timeout": "after a timeout"} {
 		doc := decodeRun(t, fakeRun(fakeStep("R1", 1, "retried", "null", "", `{"type":"`+kind+`","retry":2}`, valueOK)))
-		if got := retriesNote(doc.Steps["R1:1"], 2); got != want {
+		if got := runview.RetriesNote(doc.Steps["R1:1"], 2); got != want {
 			t.Errorf("%s: %q, want %q", kind, got, want)
 		}
 	}
@@ -256,7 +236,7 @@ func TestAnInterruptedWaitSaysWhatToDo(t *testing.T) {
 	if err := a.waitTree(ctx, c, "W1", "Rgood", nil); err != nil {
 		t.Fatal(err)
 	}
-	for _, said := range []string{oneLine(stderr.String()), detached(ctx, "Rgood", ctx.Err()).Error()} {
+	for _, said := range []string{human.OneLine(stderr.String()), detached(ctx, "Rgood", ctx.Err()).Error()} {
 		if !strings.Contains(said, "'coflux runs inspect --wait Rgood'") || !strings.Contains(said, "'coflux runs cancel Rgood' stops it") {
 			t.Error(said)
 		}
@@ -270,22 +250,6 @@ func decodeRun(t *testing.T, text string) *client.Run {
 		t.Fatal(err)
 	}
 	return &doc
-}
-
-func TestScreenCutsAndRedraws(t *testing.T) {
-	t.Parallel()
-	var out bytes.Buffer
-	s := &screen{out: &out, size: func() (int, int) { return 12, 4 }}
-	lines := []line{{{plain, "one"}}, {{plain, "two is too long"}}, {{plain, "three"}}, {{plain, "four"}}}
-	s.draw(lines)
-	if diff := cmp.Diff("\r\x1b[Jone\ntwo is too…\n\x1b[2m… 2 more\x1b[0m\n", out.String()); diff != "" {
-		t.Error(diff)
-	}
-	out.Reset()
-	s.finish(lines)
-	if diff := cmp.Diff("\x1b[3A\r\x1b[Jone\ntwo is too long\nthree\nfour\n", out.String()); diff != "" {
-		t.Error(diff)
-	}
 }
 
 func TestBaseURL(t *testing.T) {

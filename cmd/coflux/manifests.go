@@ -9,6 +9,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -34,14 +37,14 @@ func (o *manifestsInspectOptions) run(ctx context.Context, a *app, c *client.Cli
 		}
 		lines := manifestLines(doc.Value)
 		if live {
-			s.draw(lines)
-			if err := sleep(ctx, liveEvery); err != nil {
+			s.Draw(lines)
+			if err := wait.Sleep(ctx, liveEvery); err != nil {
 				return nil
 			}
 			continue
 		}
 		for _, l := range lines {
-			fmt.Fprintln(a.stdout, l.render(0, a.styled()))
+			fmt.Fprintln(a.stdout, l.Render(0, a.styled()))
 		}
 		return nil
 	}
@@ -54,7 +57,7 @@ func limitsText(l *client.Limits) string {
 	}
 	var parts []string
 	if l.Memory > 0 {
-		parts = append(parts, "memory "+sizeText(float64(l.Memory)))
+		parts = append(parts, "memory "+human.FormatSize(float64(l.Memory)))
 	}
 	if l.CPU > 0 {
 		parts = append(parts, fmt.Sprintf("cpu %ds", l.CPU))
@@ -66,15 +69,15 @@ func limitsText(l *client.Limits) string {
 }
 
 // manifestLines shows modules with their workflows.
-func manifestLines(modules map[string]map[string]client.Definition) (lines []line) {
+func manifestLines(modules map[string]map[string]client.Definition) (lines []term.Line) {
 	if len(modules) == 0 {
-		return []line{{{plain, "No modules registered."}}}
+		return []term.Line{{term.Plain("No modules registered.")}}
 	}
 	for _, module := range slices.Sorted(maps.Keys(modules)) {
-		lines = append(lines, line{{bold, module}})
+		lines = append(lines, term.Line{term.Bold(module)})
 		for _, name := range slices.Sorted(maps.Keys(modules[module])) {
 			m := modules[module][name]
-			lines = append(lines, line{{plain, "  " + name + "(" + parameterNames(m) + ")"}, {dim, limitsText(m.Limits)}})
+			lines = append(lines, term.Line{term.Plain("  " + name + "(" + parameterNames(m) + ")"), term.Dim(limitsText(m.Limits))})
 		}
 	}
 	return lines
@@ -90,7 +93,7 @@ func parameterNames(m client.Definition) string {
 
 // archiveManifest makes the mesh forget a module's workflows.
 func archiveManifest(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := c.ArchiveModule(ctx, workspace, args[0]); err != nil {
 		return fmt.Errorf("failed to archive module: %w", err)

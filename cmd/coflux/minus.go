@@ -9,7 +9,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghint"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 )
 
 // negative matches numbers with a minus, and no flag: none begins with a digit.
@@ -63,11 +65,11 @@ func (c *command) wrongFlag(flags *pflag.FlagSet, err error) error {
 		return &usageError{c, explained.Error()}
 	}
 	if name := unknown.GetSpecifiedName(); unknown.GetSpecifiedShortnames() == "" && flags.Lookup("arg") != nil {
-		return &hintError{explained, fmt.Sprintf("if it is an argument of the workflow, write --arg %s=VALUE. 'coflux help %s' lists the flags", name, c.name)}
+		return clierr.WithHint(explained, fmt.Sprintf("if it is an argument of the workflow, write --arg %s=VALUE. 'coflux help %s' lists the flags", name, c.name))
 	}
 	word := "--" + unknown.GetSpecifiedName()
 	if letters := unknown.GetSpecifiedShortnames(); letters != "" {
 		word = "-" + letters
 	}
-	return &hintError{explained, fmt.Sprintf("if it is an argument of the workflow, write -- before the arguments: coflux %s %s -- %s. 'coflux help %s' lists the flags", c.name, before, shellQuoted(word), c.name)}
+	return clierr.WithHint(explained, fmt.Sprintf("if it is an argument of the workflow, write -- before the arguments: coflux %s %s -- %s. 'coflux help %s' lists the flags", c.name, before, human.ShellQuote(word), c.name))
 }

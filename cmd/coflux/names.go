@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/suggest"
 )
@@ -19,7 +21,7 @@ func didYouMean(refusal error, name string, known []string, all string) error {
 	if meant := nearest(name, known); meant != "" {
 		all = strings.TrimSpace(fmt.Sprintf("did you mean %s? %s", meant, all))
 	}
-	return &hintError{refusal, all}
+	return clierr.WithHint(refusal, all)
 }
 
 // notFound refuses a name as a node does.
@@ -102,7 +104,7 @@ func (a *app) workflowOf(ctx context.Context, word string) (module, name string,
 	case 0:
 		refusal, all := notFound("there is no workflow "+word), "'coflux workflows' lists them"
 		if targets := slices.Sorted(maps.Keys(doc.Value[word])); len(targets) > 0 {
-			return "", "", &hintError{refusal, fmt.Sprintf("%s is a module: name one of its workflows, such as %s/%s. %s", word, word, targets[0], all)}
+			return "", "", clierr.WithHint(refusal, fmt.Sprintf("%s is a module: name one of its workflows, such as %s/%s. %s", word, word, targets[0], all))
 		}
 		if why := importFailure(ctx, c, ""); why != "" {
 			all += ", but " + why
@@ -110,7 +112,7 @@ func (a *app) workflowOf(ctx context.Context, word string) (module, name string,
 		slices.Sort(names)
 		return "", "", didYouMean(refusal, word, names, all)
 	}
-	return "", "", &hintError{fmt.Errorf("%d modules have a workflow %s", len(found), word), "write " + strings.Join(found, "/"+word+" or ") + "/" + word}
+	return "", "", clierr.WithHint(fmt.Errorf("%d modules have a workflow %s", len(found), word), "write "+strings.Join(found, "/"+word+" or ")+"/"+word)
 }
 
 // dottedTarget matches a module and a target with a dot or a colon between them.
@@ -122,7 +124,7 @@ func notATarget(word string) error {
 	if parts := dottedTarget.FindStringSubmatch(word); parts != nil {
 		hint = fmt.Sprintf("did you mean %s/%s? %s", strings.TrimSuffix(parts[1], ".py"), parts[2], hint)
 	}
-	return &hintError{fmt.Errorf("%q names no workflow: write MODULE/NAME, or the name alone", word), hint}
+	return clierr.WithHint(fmt.Errorf("%q names no workflow: write MODULE/NAME, or the name alone", word), hint)
 }
 
 // executionOf reads how a run, a step of it or an attempt is named: RUN, RUN:STEP, RUN:STEP:ATTEMPT. STEP is a number, or the name of a task
@@ -154,7 +156,7 @@ func (e *execution) settle(doc *client.Run) error {
 		return nil
 	}
 	var found, names []string
-	for _, id := range sortedSteps(doc) {
+	for _, id := range runview.SortedSteps(doc) {
 		step := doc.Steps[id]
 		if names = append(names, step.Target); step.Target == e.task {
 			found = append(found, id)
@@ -168,6 +170,6 @@ func (e *execution) settle(doc *client.Run) error {
 	case 0:
 		return didYouMean(notFound(fmt.Sprintf("run %s has no step %s", e.run, e.task)), e.task, names, fmt.Sprintf("'coflux runs inspect %s' shows its steps", e.run))
 	default:
-		return &hintError{fmt.Errorf("run %s has %d steps %s", e.run, len(found), e.task), "name one by its number: " + strings.Join(found[:shown], ", ") + strings.Repeat(", ...", min(1, len(found)-shown))}
+		return clierr.WithHint(fmt.Errorf("run %s has %d steps %s", e.run, len(found), e.task), "name one by its number: "+strings.Join(found[:shown], ", ")+strings.Repeat(", ...", min(1, len(found)-shown)))
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -66,7 +67,7 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 				said = uncounted(w)
 			}
 		case ctx.Err() != nil && begun:
-			return outcomeError{errors.New("interrupted: the removal goes on, and the same command shows how far it is; with --cancel the node stays")}
+			return clierr.Failed(errors.New("interrupted: the removal goes on, and the same command shows how far it is; with --cancel the node stays"))
 		case !begun || errors.As(err, &refused) && refused.Status < http.StatusInternalServerError:
 			return fmt.Errorf("failed to remove node %s: %w", args[0], err)
 		}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -37,7 +39,7 @@ func (o *nodesOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 		return err
 	}
 	if left := listed - len(doc.Value.Nodes); left > 0 {
-		a.note("\n%s without a vote, away for more than a day: 'coflux nodes --all' lists them, 'coflux nodes remove NAME' forgets one.", count(left, "more node"))
+		a.note("\n%s without a vote, away for more than a day: 'coflux nodes --all' lists them, 'coflux nodes remove NAME' forgets one.", human.Count(left, "more node"))
 	}
 	if errors := moduleErrors(doc.Value.Nodes); errors != "" {
 		a.note("%s", strings.TrimSuffix(errors, "\n"))
@@ -115,7 +117,7 @@ func nodeRows(mesh client.Nodes, terminal bool) [][]string {
 			state += ", drained"
 		}
 		if n.SilentSince != nil {
-			state += ", " + outOfContact(*n.SilentSince)
+			state += ", " + runview.OutOfContact(*n.SilentSince)
 		}
 		rows = append(rows, []string{name, n.HTTP, n.Role, state, n.Version, slotsText(n), resourcesText(n), modulesText(n)})
 		if tagged {
@@ -202,11 +204,6 @@ func (a *app) printVersions(nodes []client.Node) {
 	a.note("\nThe nodes run different versions: %s.\nWhat only newer versions know can be used once every node has been upgraded.", strings.Join(parts, "; "))
 }
 
-// outOfContact says since when nothing was heard, by the clock of this machine.
-func outOfContact(since int64) string {
-	return "out of contact since " + time.UnixMilli(since).Format("15:04:05")
-}
-
 func slotsText(n client.Node) string {
 	if n.Slots == nil {
 		return "-"
@@ -222,7 +219,7 @@ func machineText(m *client.MachineUse) string {
 	if m == nil || len(m.CPU) == 0 {
 		return "-"
 	}
-	return fmt.Sprintf("processor %d%%, memory %s/%s, disk %s/%s", m.CPU[len(m.CPU)-1], sizeText(float64(m.MemoryUsed)), sizeText(float64(m.MemoryTotal)), sizeText(float64(m.DiskUsed)), sizeText(float64(m.DiskTotal)))
+	return fmt.Sprintf("processor %d%%, memory %s/%s, disk %s/%s", m.CPU[len(m.CPU)-1], human.FormatSize(float64(m.MemoryUsed)), human.FormatSize(float64(m.MemoryTotal)), human.FormatSize(float64(m.DiskUsed)), human.FormatSize(float64(m.DiskTotal)))
 }
 
 // resourcesText says how much of each resource is in use.
@@ -232,7 +229,7 @@ func resourcesText(n client.Node) string {
 		r := n.Resources[name]
 		text := func(n float64) string {
 			if name == "memory" && n > 0 {
-				return sizeText(n)
+				return human.FormatSize(n)
 			}
 			return strconv.FormatFloat(n, 'f', -1, 64)
 		}

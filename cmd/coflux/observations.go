@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -41,7 +42,7 @@ func listObservations(ctx context.Context, a *app, c *client.Client, workspace s
 		}
 	}
 	if done > 0 {
-		fmt.Fprintf(a.stdout, "%s of calls that came before a checkpoint\n", count(done, "record"))
+		fmt.Fprintf(a.stdout, "%s of calls that came before a checkpoint\n", human.Count(done, "record"))
 	}
 	return nil
 }
@@ -57,7 +58,7 @@ func observationText(o client.Observation) string {
 	case "loser":
 		return name + " lost a select, and was cancelled"
 	case "empty":
-		return fmt.Sprintf("%s had no result in %s", name, count(int(o.Count), "poll"))
+		return fmt.Sprintf("%s had no result in %s", name, human.Count(int(o.Count), "poll"))
 	case "failure":
 		return name + " failed or was cancelled"
 	case "uncaught":
@@ -65,12 +66,12 @@ func observationText(o client.Observation) string {
 	case "result":
 		return "asyncio received " + name
 	case "timer":
-		return fmt.Sprintf("an asyncio timer of %s fired %s", cmp.Or(strings.Trim(name, "-"), "a task"), count(int(o.Count), "time"))
+		return fmt.Sprintf("an asyncio timer of %s fired %s", cmp.Or(strings.Trim(name, "-"), "a task"), human.Count(int(o.Count), "time"))
 	case "now":
-		return "now() returned " + timeText(o.At)
+		return "now() returned " + human.FormatTime(o.At)
 	case "sleep":
 		length, _ := strconv.ParseInt(strings.TrimPrefix(name, "last "), 10, 64)
-		return fmt.Sprintf("slept from %s for %s", timeText(o.At), shortDuration(time.Duration(length)*time.Millisecond))
+		return fmt.Sprintf("slept from %s for %s", human.FormatTime(o.At), human.FormatElapsed(time.Duration(length)*time.Millisecond))
 	case "call":
 		return "a call with a memo option was answered by " + name
 	}

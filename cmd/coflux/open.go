@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -68,7 +69,7 @@ func (a *app) pageAbout(ctx context.Context, c *client.Client, workspace, word s
 	}
 	module, name, err := a.workflowOf(ctx, word)
 	if err != nil {
-		return "", &hintError{fmt.Errorf("there is no run and no workflow %s", word), hintFor(err)}
+		return "", clierr.WithHint(fmt.Errorf("there is no run and no workflow %s", word), hintFor(err))
 	}
 	if _, err := registered(ctx, c, workspace, module, name); err != nil {
 		return "", err

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
@@ -111,21 +112,21 @@ func (o *output) take() []outputLine {
 }
 
 // line shows one line of output and whose it is.
-func (l outputLine) line(doc *client.Run) line {
-	style := plain
+func (l outputLine) line(doc *client.Run) term.Line {
+	style := term.StylePlain
 	if l.level >= 0 && l.level < len(levels) {
 		style = levels[l.level].style
 	}
-	return line{{dim, "  " + l.whose(doc) + " │ "}, {style, l.text}}
+	return term.Line{term.Dim("  " + l.whose(doc) + " │ "), {Style: style, Text: l.text}}
 }
 
 // coloured is line for a terminal that shows the colours of the text.
-func (l outputLine) coloured(doc *client.Run) line {
+func (l outputLine) coloured(doc *client.Run) term.Line {
 	out := l.line(doc)
 	last := out[len(out)-1]
 	out = out[:len(out)-1]
-	for _, p := range escape.Parts(last.text) {
-		out = append(out, span{cmp.Or(p.Style, last.style), p.Text})
+	for _, p := range escape.Parts(last.Text) {
+		out = append(out, term.Span{Style: cmp.Or(p.Style, last.Style), Text: p.Text})
 	}
 	return out
 }

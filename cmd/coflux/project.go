@@ -10,6 +10,7 @@ import (
 
 	"github.com/BurntSushi/toml"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
 )
@@ -102,20 +103,20 @@ func readProject(dir, name string, maxSize int64) (*project, error) {
 		}
 	}
 	if !deploymentName.MatchString(p.name) {
-		return nil, &hintError{fmt.Errorf("%q cannot name a deployment: it takes letters, digits, dots, _ and -, at most 63, and begins with a letter or a digit", p.name),
-			"give another name with --name, or in pyproject.toml: [tool.coflux] name = \"shop\""}
+		return nil, clierr.WithHint(fmt.Errorf("%q cannot name a deployment: it takes letters, digits, dots, _ and -, at most 63, and begins with a letter or a digit", p.name),
+			"give another name with --name, or in pyproject.toml: [tool.coflux] name = \"shop\"")
 	}
 	if p.bundle, err = bundle.Pack(dir, bundle.Options{Include: s.Tool.Coflux.Include, MaxSize: maxSize}); err != nil {
 		var large *bundle.TooLargeError
 		if errors.As(err, &large) {
-			err = &hintError{err, "leave files out with .gitignore, or allow more with --max-size"}
+			err = clierr.WithHint(err, "leave files out with .gitignore, or allow more with --max-size")
 		}
 		return nil, err
 	}
 	if p.packages, err = environment.Find(dir); err != nil {
 		var unread *environment.UnreadError
 		if errors.As(err, &unread) {
-			err = &hintError{err, "run '" + unread.Command + "' in the project. If the nodes have the packages already, say so in pyproject.toml: [tool.coflux] packages = false"}
+			err = clierr.WithHint(err, "run '"+unread.Command+"' in the project. If the nodes have the packages already, say so in pyproject.toml: [tool.coflux] packages = false")
 		}
 		return nil, err
 	}
@@ -127,11 +128,11 @@ func readProject(dir, name string, maxSize int64) (*project, error) {
 	}
 	if len(p.modules) == 0 && len(p.misnamed) > 0 {
 		first := p.misnamed[0]
-		return nil, &hintError{fmt.Errorf("no module can be deployed: %s imports coflux, but its name cannot be the name of a Python module", first.File), "rename it " + first.Better}
+		return nil, clierr.WithHint(fmt.Errorf("no module can be deployed: %s imports coflux, but its name cannot be the name of a Python module", first.File), "rename it "+first.Better)
 	}
 	if len(p.modules) == 0 {
-		return nil, &hintError{fmt.Errorf("no module in %s imports coflux, so there is nothing to run", dir), strings.TrimSpace(`
-name the directory of your project: coflux deploy DIR. Or name the modules in its pyproject.toml: [tool.coflux] modules = ["shop.flows"]`)}
+		return nil, clierr.WithHint(fmt.Errorf("no module in %s imports coflux, so there is nothing to run", dir), strings.TrimSpace(`
+name the directory of your project: coflux deploy DIR. Or name the modules in its pyproject.toml: [tool.coflux] modules = ["shop.flows"]`))
 	}
 	return p, nil
 }

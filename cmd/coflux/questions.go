@@ -10,6 +10,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -87,7 +90,7 @@ func (f answerForm) choices() string {
 // how says how to answer, with a command that can be copied.
 func (q question) how(program string) string {
 	if example := q.form.example(); example != "" {
-		return fmt.Sprintf("answer it with: %s inputs respond %s %s", program, q.id, shellQuoted(example))
+		return fmt.Sprintf("answer it with: %s inputs respond %s %s", program, q.id, human.ShellQuote(example))
 	}
 	return fmt.Sprintf("answer it with: %s inputs respond %s ANSWER ('inputs inspect %s' shows the form)", program, q.id, q.id)
 }
@@ -145,15 +148,15 @@ func (q *questions) all() []question {
 }
 
 // respond answers a question with what a person typed. It gives the lines that say what is wrong with it.
-func (q *questions) respond(o question, typed string) []line {
+func (q *questions) respond(o question, typed string) []term.Line {
 	value, err := o.form.parse(typed)
 	if err == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), submitPatience)
+		ctx, cancel := context.WithTimeout(context.Background(), wait.RequestTimeout)
 		defer cancel()
 		err = q.client.RespondInput(ctx, o.id, value)
 	}
 	if err != nil {
-		return []line{{{red, "  " + err.Error()}}}
+		return []term.Line{{term.Red("  " + err.Error())}}
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -178,7 +181,7 @@ func (q *questions) follow(ctx context.Context, workspace, run string) (stop fun
 			}
 			if err == nil {
 				q.set(ctx, got.Questions)
-			} else if sleep(ctx, asksEvery) != nil {
+			} else if wait.Sleep(ctx, asksEvery) != nil {
 				return
 			}
 		}
@@ -190,16 +193,16 @@ func (q *questions) follow(ctx context.Context, workspace, run string) (stop fun
 }
 
 // lines show the open questions below a tree.
-func (q *questions) lines() (lines []line) {
+func (q *questions) lines() (lines []term.Line) {
 	for _, o := range q.all() {
 		for i, text := range strings.Split(o.prompt, "\n") {
 			mark := "  "
 			if i == 0 {
 				mark = "? "
 			}
-			lines = append(lines, line{{yellow, mark}, {bold, text}})
+			lines = append(lines, term.Line{term.Yellow(mark), term.Bold(text)})
 		}
-		lines = append(lines, line{{dim, "  " + o.how(q.program)}})
+		lines = append(lines, term.Line{term.Dim("  " + o.how(q.program))})
 	}
 	return lines
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -52,7 +53,7 @@ func queueRows(queue map[string]client.Queued, paused bool, now time.Time) [][]s
 		}
 		status, waits := queueStatus(q, paused, now)
 		rows = append(rows, []string{id, q.Module + "/" + q.Target, tagsText(q.Requires),
-			orDash(strings.Join(q.Dependencies, ", ")), status, node, timeText(since), waits})
+			orDash(strings.Join(q.Dependencies, ", ")), status, node, human.FormatTime(since), waits})
 	}
 	return rows
 }
@@ -67,7 +68,7 @@ func queueStatus(q client.Queued, paused bool, now time.Time) (status, waits str
 	case q.AssignedAt != nil:
 		return "assigned", called
 	case q.ExecuteAfter != nil && time.UnixMilli(*q.ExecuteAfter).After(now):
-		return "scheduled", timeText(*q.ExecuteAfter)
+		return "scheduled", human.FormatTime(*q.ExecuteAfter)
 	case paused:
 		return "paused", "'coflux workspaces resume'"
 	case q.Reason != nil:

@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/code/modules"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
@@ -45,7 +47,7 @@ func (o *discoverOptions) AddFlags(f *pflag.FlagSet) {
 func (o *discoverOptions) discover(ctx context.Context, a *app, args []string) (pyexec.Discovery, error) {
 	modules := first(args, a.listenv("COFLUX_WORKER_MODULES"), a.file.Worker.Modules, a.file.Modules)
 	if len(modules) == 0 {
-		return pyexec.Discovery{}, &hintError{errors.New("no modules: name those whose workflows are meant"), "for example: example1.repo"}
+		return pyexec.Discovery{}, clierr.WithHint(errors.New("no modules: name those whose workflows are meant"), "for example: example1.repo")
 	}
 	scratch, err := os.MkdirTemp("", "coflux-discover-")
 	if err != nil {
@@ -145,7 +147,7 @@ func (o *manifestsRegisterOptions) run(ctx context.Context, a *app, args []strin
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := c.RegisterManifests(ctx, workspace, modules.Manifests(d)); err != nil {
 		return fmt.Errorf("failed to register manifests: %w", err)

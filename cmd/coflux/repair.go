@@ -13,6 +13,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -58,7 +61,7 @@ func (o *runsRepairOptions) AddFlags(f *pflag.FlagSet) {
 
 func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) error {
 	if o.flags.Changed("value") == (len(o.named) > 0) {
-		return &hintError{errors.New("give either --value or --arg"), "'coflux fix RUN' helps to repair the code"}
+		return clierr.WithHint(errors.New("give either --value or --arg"), "'coflux fix RUN' helps to repair the code")
 	}
 	c, workspace, err := a.workspace(ctx)
 	if err != nil {
@@ -69,8 +72,8 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 		return err
 	}
 	if found.itemWithoutStep {
-		return &hintError{fmt.Errorf("run %s has failed because of an item in step %s, a batch of %s, and that item has no step of its own to repair", found.run, found.id(), found.Target),
-			fmt.Sprintf("'coflux runs rerun %s' runs the failed items again, each in its own step, if all nodes have version 0.2.0 or newer. Only a durable workflow keeps the results of the others. To repair the workflow itself, name it: %[1]s:1", found.run)}
+		return clierr.WithHint(fmt.Errorf("run %s has failed because of an item in step %s, a batch of %s, and that item has no step of its own to repair", found.run, found.id(), found.Target),
+			fmt.Sprintf("'coflux runs rerun %s' runs the failed items again, each in its own step, if all nodes have version 0.2.0 or newer. Only a durable workflow keeps the results of the others. To repair the workflow itself, name it: %[1]s:1", found.run))
 	}
 	r := client.RepairRequest{Step: found.id(), Note: o.note, Alone: o.alone}
 	did := "Step %s, %s, has the result that you gave."
@@ -103,10 +106,10 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 			position = 1 + slices.IndexFunc(parameters, func(p client.Parameter) bool { return p.Name == name })
 		}
 		if position < 1 && err != nil && len(parameters) == 0 && step.StepNumber > 1 {
-			return nil, &hintError{fmt.Errorf("--arg %s: the arguments of a task go by position, not by name", name), "count from 1, as in --arg 1=VALUE. The call was " + callText(step)}
+			return nil, clierr.WithHint(fmt.Errorf("--arg %s: the arguments of a task go by position, not by name", name), "count from 1, as in --arg 1=VALUE. The call was "+runview.CallText(step))
 		}
 		if position < 1 {
-			return nil, &hintError{fmt.Errorf("the mesh knows no parameter %s of %s", name, step.Target), "give its position, from 1, as in --arg 1=VALUE. The call was " + callText(step)}
+			return nil, clierr.WithHint(fmt.Errorf("the mesh knows no parameter %s of %s", name, step.Target), "give its position, from 1, as in --arg 1=VALUE. The call was "+runview.CallText(step))
 		}
 		var parameter client.Parameter
 		if position <= len(parameters) {
@@ -134,7 +137,7 @@ func wasText(s *client.Step, position int) bool {
 
 // agree finds out whether a repair would be refused, and asks the user if steps would run again.
 func (o *goOnOptions) agree(ctx context.Context, a *app, c *client.Client, workspace string, r *client.RepairRequest) error {
-	patient, cancel := context.WithTimeout(ctx, submitPatience)
+	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	trial := *r
 	trial.Check = true
@@ -147,7 +150,7 @@ func (o *goOnOptions) agree(ctx context.Context, a *app, c *client.Client, works
 	if !client.IsCode(err, client.CodeWouldRepeat) {
 		return err
 	}
-	a.say("warning: %s", sentence(err))
+	a.say("warning: %s", clierr.Message(err))
 	if r.Repeat = true; o.yes {
 		return nil
 	}
@@ -156,7 +159,7 @@ func (o *goOnOptions) agree(ctx context.Context, a *app, c *client.Client, works
 
 // goOn sends a repair, and waits for the run.
 func (o *goOnOptions) goOn(ctx context.Context, a *app, c *client.Client, workspace string, r client.RepairRequest, did string) error {
-	patient, cancel := context.WithTimeout(ctx, submitPatience)
+	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	got, err := c.RepairStep(patient, workspace, r)
 	if err != nil {
@@ -220,7 +223,7 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, wor
 		case e.step != 0:
 			return brokenStep{Step: step, run: run}, nil
 		case failureOf(step) == nil:
-			return brokenStep{}, &hintError{fmt.Errorf("run %s has not failed", run), fmt.Sprintf("name one of its steps, as in %s:2. 'coflux runs inspect %[1]s' shows them", run)}
+			return brokenStep{}, clierr.WithHint(fmt.Errorf("run %s has not failed", run), fmt.Sprintf("name one of its steps, as in %s:2. 'coflux runs inspect %[1]s' shows them", run))
 		}
 		for {
 			cause, certain := causeOf(&doc.Value, step)
@@ -362,30 +365,4 @@ func firstIndex(batch *client.Step) int {
 		}
 	}
 	return 0
-}
-
-// latestRepair says what a person has last done to a step, "" for nothing.
-func latestRepair(s *client.Step) string {
-	for attempt, _ := s.Latest(); attempt > 1; attempt-- {
-		if e := s.Executions[strconv.Itoa(attempt)]; e != nil && e.Repair != nil {
-			return repairText(e)
-		}
-	}
-	return ""
-}
-
-func repairText(e *client.Execution) string {
-	text := "repaired"
-	switch r := e.Repair; {
-	case r.HandedIn:
-		text = "result handed in"
-	case r.Before != "":
-		text = "arguments changed from " + r.Before
-	case len(r.Arguments) > 0:
-		text = "arguments added"
-	}
-	if e.CreatedBy != nil {
-		text += " by " + cmp.Or(e.CreatedBy.Name, e.CreatedBy.ExternalID)
-	}
-	return strings.TrimSuffix(text+": "+oneLine(e.Repair.Note), ": ")
 }

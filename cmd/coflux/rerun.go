@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -48,7 +49,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 	case len(args) == 0:
 		o.outermost = true // a workflow that runs again calls the others again
 		return o.bulk.run(ctx, a, "start %s again", "started again", endedStatuses, []string{"failed"}, func(c *client.Client, workspace string, run client.RunSummary) error {
-			patient, cancel := context.WithTimeout(ctx, submitPatience)
+			patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 			defer cancel()
 			_, err := o.again(patient, c, workspace, run.RunID+":1")
 			return err
@@ -73,7 +74,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 			return err
 		}
 	}
-	patient, cancel := context.WithTimeout(ctx, submitPatience)
+	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	got, err := o.again(patient, c, workspace, e.stepID())
 	if err != nil {

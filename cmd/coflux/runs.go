@@ -11,6 +11,10 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -77,14 +81,12 @@ func (o *runsInspectOptions) step(ctx context.Context, a *app, c *client.Client,
 		}
 		err = a.printJSON(raw.Steps[e.stepID()])
 	} else {
-		t := &tree{runID: e.run, doc: &doc.Value, now: a.now(), seen: map[string]bool{}}
-		t.step(e.stepID(), 0)
-		a.printLines(t.lines)
+		a.printLines(runview.Subtree(e.run, e.stepID(), &doc.Value, a.now()))
 	}
-	if err != nil || o.noWait || stateOf(x) == "done" {
+	if err != nil || o.noWait || runview.State(x) == "done" {
 		return err
 	}
-	if stateOf(x) == "failed" {
+	if runview.State(x) == "failed" {
 		a.printFailure(x.Result)
 	}
 	return errQuiet
@@ -125,7 +127,7 @@ func (a *app) inspect(ctx context.Context, c *client.Client, workspace, run stri
 
 // startText says when a run was started, by whom, and how it is labelled.
 func startText(doc *client.Run) string {
-	text := "Started " + timeText(doc.CreatedAt)
+	text := "Started " + human.FormatTime(doc.CreatedAt)
 	switch {
 	case doc.CreatedBy != nil:
 		text += " by " + cmp.Or(doc.CreatedBy.Name, doc.CreatedBy.ExternalID)
@@ -140,15 +142,17 @@ func startText(doc *client.Run) string {
 	return text
 }
 
-func (a *app) printTree(run string, doc *client.Run) { a.printLines(treeLines(run, doc, a.now(), nil)) }
+func (a *app) printTree(run string, doc *client.Run) {
+	a.printLines(runview.Tree(run, doc, a.now(), nil))
+}
 
-func (a *app) printLines(lines []line) {
+func (a *app) printLines(lines []term.Line) {
 	if a.stdoutTTY {
 		width, _ := a.size()
-		lines = fitted(lines, width)
+		lines = term.Wrap(lines, width)
 	}
 	for _, l := range lines {
-		fmt.Fprintln(a.stdout, l.render(0, a.styled()))
+		fmt.Fprintln(a.stdout, l.Render(0, a.styled()))
 	}
 }
 
@@ -165,7 +169,7 @@ func parseExecution(s string) (execution, error) {
 	bad := fmt.Errorf("%q is not of the form RUN, RUN:STEP or RUN:STEP:ATTEMPT", s)
 	if meant := strings.ReplaceAll(s, "/", ":"); meant != s {
 		if _, err := parseExecution(meant); err == nil {
-			return e, &hintError{bad, "did you mean " + meant + "?"}
+			return e, clierr.WithHint(bad, "did you mean "+meant+"?")
 		}
 	}
 	if !lone.MatchString(e.run) || len(parts) > 3 {
@@ -232,7 +236,7 @@ func showResult(ctx context.Context, a *app, args []string) error {
 	case err != nil:
 		return err
 	case x.Result == nil:
-		return &hintError{outcomeError{fmt.Errorf("no result yet")}, fmt.Sprintf("'coflux runs inspect --wait %s' waits for it", e.run)}
+		return clierr.WithHint(clierr.Failed(fmt.Errorf("no result yet")), fmt.Sprintf("'coflux runs inspect --wait %s' waits for it", e.run))
 	case a.json(): // it says how the run has ended, and scripts expect the status 0
 		return a.printJSON(x.Result.Raw)
 	case streamOf(x.Result) != "":
@@ -240,7 +244,7 @@ func showResult(ctx context.Context, a *app, args []string) error {
 	default:
 		err = a.printResult(ctx, c, x.Result, e)
 	}
-	if err == nil && stateOf(x) == "failed" {
+	if err == nil && runview.State(x) == "failed" {
 		return errQuiet
 	}
 	return err
@@ -268,7 +272,7 @@ func (a *app) resultText(ctx context.Context, c *client.Client, r *client.Result
 	}
 	switch r.Type {
 	case client.ResultValue:
-		return jsonText(ctx, c, r.Value)
+		return human.ValueJSON(ctx, c, r.Value)
 	case client.ResultError:
 		return r.Error.Traceback(), nil
 	}

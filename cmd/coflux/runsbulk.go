@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -75,7 +77,7 @@ func (b *bulk) run(ctx context.Context, a *app, deed, past string, statuses, fal
 		runs = outermost(runs)
 	}
 	if len(runs) > 0 && !b.yes {
-		if err := a.confirm(fmt.Sprintf(deed, count(len(runs), "run")), runs); err != nil {
+		if err := a.confirm(fmt.Sprintf(deed, human.Count(len(runs), "run")), runs); err != nil {
 			return err
 		}
 	}
@@ -88,17 +90,17 @@ func (b *bulk) run(ctx context.Context, a *app, deed, past string, statuses, fal
 	case len(runs) == 0:
 		fmt.Fprintln(a.stdout, "No runs found.")
 	default:
-		fmt.Fprintf(a.stdout, "%s %s.\n", count(len(result.Changed), "run"), past)
+		fmt.Fprintf(a.stdout, "%s %s.\n", human.Count(len(result.Changed), "run"), past)
 	}
 	if len(result.Failed) == 0 {
 		return nil
 	}
 	for _, run := range runs {
 		if why, failed := result.Failed[run.RunID]; failed && !a.json() {
-			a.say("%s: %s", run.RunID, sentence(why))
+			a.say("%s: %s", run.RunID, clierr.Message(why))
 		}
 	}
-	return outcomeError{fmt.Errorf("%s could not be %s", count(len(result.Failed), "run"), past)}
+	return clierr.Failed(fmt.Errorf("%s could not be %s", human.Count(len(result.Failed), "run"), past))
 }
 
 // selected reads all pages of a query.
@@ -142,12 +144,12 @@ func (a *app) confirm(deed string, runs []client.RunSummary) error {
 func (a *app) askUser(deed string) error {
 	readLine := a.terminalInput()
 	if readLine == nil {
-		return &hintError{fmt.Errorf("this would %s, and nobody can be asked without a terminal", deed), "add --yes to do it"}
+		return clierr.WithHint(fmt.Errorf("this would %s, and nobody can be asked without a terminal", deed), "add --yes to do it")
 	}
 	fmt.Fprintf(a.stderr, "Do you want to %s? [y/N] ", deed)
 	answer, err := readLine()
 	if answer = strings.ToLower(strings.TrimSpace(answer)); err != nil || answer != "y" && answer != "yes" {
-		return outcomeError{errors.New("nothing was changed")}
+		return clierr.Failed(errors.New("nothing was changed"))
 	}
 	return nil
 }

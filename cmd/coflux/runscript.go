@@ -13,6 +13,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
@@ -103,28 +105,18 @@ func (p *project) missing(err error) error {
 	}
 	for _, beside := range []string{found[1] + ".py", found[1]} {
 		if _, no := os.Stat(filepath.Join(p.dir, beside)); no == nil {
-			return &hintError{err, fmt.Sprintf("'coflux run' sends one file alone. %s lies beside it: send both with 'coflux deploy %s', and start the workflow with 'coflux submit %s/WORKFLOW'", beside, shownDir(p.dir), p.name)}
+			return clierr.WithHint(err, fmt.Sprintf("'coflux run' sends one file alone. %s lies beside it: send both with 'coflux deploy %s', and start the workflow with 'coflux submit %s/WORKFLOW'", beside, human.ShortPath(p.dir), p.name))
 		}
 	}
 	return err
-}
-
-// shownDir is a directory as people would write it here.
-func shownDir(dir string) string {
-	if here, err := os.Getwd(); err == nil {
-		if short, err := filepath.Rel(here, dir); err == nil && !strings.HasPrefix(short, "..") {
-			return short
-		}
-	}
-	return filepath.Clean(dir)
 }
 
 // displaces tells whether a single file would take the place of a project that is called like it.
 func (p *project) displaces(d client.Deployment) error {
 	for _, module := range d.Modules {
 		if p.single && module != p.name {
-			return &hintError{fmt.Errorf("the deployment %s has other modules, such as %s, which %s.py would take the place of", p.name, module, p.name),
-				"give the file another name. --replace has new runs do without those modules"}
+			return clierr.WithHint(fmt.Errorf("the deployment %s has other modules, such as %s, which %s.py would take the place of", p.name, module, p.name),
+				"give the file another name. --replace has new runs do without those modules")
 		}
 	}
 	return nil

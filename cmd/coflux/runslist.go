@@ -13,6 +13,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -63,10 +66,10 @@ func (s *runSelection) query(now time.Time) (q client.RunQuery, err error) {
 		}
 		q.Search = strings.TrimSpace(q.Search + ` label:"` + label + `"`)
 	}
-	if q.Since, err = pastOf(s.since, now); err != nil {
+	if q.Since, err = human.ParsePast(s.since, now); err != nil {
 		return q, fmt.Errorf("--since: %w", err)
 	}
-	if q.Until, err = pastOf(s.until, now); err != nil {
+	if q.Until, err = human.ParsePast(s.until, now); err != nil {
 		return q, fmt.Errorf("--until: %w", err)
 	}
 	return q, nil
@@ -134,7 +137,7 @@ func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error
 		fmt.Fprintln(a.stdout, "No runs found.")
 		if o.workflow != "" {
 			if _, _, err := a.workflowOf(ctx, o.workflow); client.IsCode(err, client.CodeNotFound) {
-				a.say("%s: %s", sentence(err), hintFor(err))
+				a.say("%s: %s", clierr.Message(err), hintFor(err))
 			}
 		}
 		return nil
@@ -169,14 +172,14 @@ func runRows(runs []client.RunSummary) [][]string {
 	for _, r := range runs {
 		took := "-"
 		if r.CompletedAt != nil {
-			took = shortDuration(time.Duration(*r.CompletedAt-max(r.CreatedAt, r.RerunAt)-r.WaitedMs) * time.Millisecond)
+			took = human.FormatElapsed(time.Duration(*r.CompletedAt-max(r.CreatedAt, r.RerunAt)-r.WaitedMs) * time.Millisecond)
 		}
 		status := r.Status
 		if r.Writes && r.CompletedAt != nil {
 			status += ", writes a stream"
 		}
-		rows = append(rows, row([]string{r.RunID, r.Module + "/" + r.Target}, shortened(r.Arguments, 30), cmp.Or(r.By, r.Schedule, "-"),
-			[]string{timeText(r.CreatedAt), took, status, strconv.Itoa(r.Steps)}, shortened(whyText(r), 100)))
+		rows = append(rows, row([]string{r.RunID, r.Module + "/" + r.Target}, term.Truncate(r.Arguments, 30), cmp.Or(r.By, r.Schedule, "-"),
+			[]string{human.FormatTime(r.CreatedAt), took, status, strconv.Itoa(r.Steps)}, term.Truncate(whyText(r), 100)))
 	}
 	return rows
 }

@@ -15,6 +15,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
@@ -55,7 +57,7 @@ func listSchedules(ctx context.Context, a *app, c *client.Client, workspace stri
 		if s.Stranded != nil {
 			latest = strandedText(s.Stranded)
 		}
-		rows = append(rows, []string{name, startsText(ctx, c, s), whenText(s), nextText(s), latest})
+		rows = append(rows, []string{name, startsText(ctx, c, s), human.FormatSchedule(s), nextText(s), latest})
 	}
 	return a.table(rows)
 }
@@ -75,7 +77,7 @@ func startsText(ctx context.Context, c *client.Client, s client.Schedule) string
 	for _, value := range arguments {
 		argument := "..." // a list is not worth the loading of blobs
 		if value.Type == "raw" && len(value.References) == 0 {
-			if shown, err := shownText(ctx, c, &value); err == nil {
+			if shown, err := human.ValueText(ctx, c, &value); err == nil {
 				argument = shown
 			}
 		}
@@ -85,27 +87,6 @@ func startsText(ctx context.Context, c *client.Client, s client.Schedule) string
 		text = string(letters[:callWidth-3]) + "..."
 	}
 	return text
-}
-
-// whenText is "0 2 * * * Europe/Berlin", or "every 15m".
-func whenText(s client.Schedule) string {
-	if s.Each != nil {
-		return fmt.Sprintf("each %s, %d values", s.Each.Argument, s.Each.Total)
-	}
-	if s.Cron == nil {
-		return "every " + spanText(*s.Every) + calendarText(s)
-	}
-	return *s.Cron + " " + s.Timezone + calendarText(s)
-}
-
-func calendarText(s client.Schedule) string {
-	switch {
-	case s.Calendar == "":
-		return ""
-	case s.FreeDay == "skip":
-		return ", calendar " + s.Calendar
-	}
-	return ", calendar " + s.Calendar + " (" + s.FreeDay + " free days)"
 }
 
 func nextText(s client.Schedule) string {
@@ -169,7 +150,7 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	}
 	catchUp := "each missed time"
 	if ms, err := strconv.ParseInt(string(s.CatchUp), 10, 64); err == nil {
-		catchUp = "the latest missed time, if it is less than " + spanText(ms) + " old"
+		catchUp = "the latest missed time, if it is less than " + human.FormatDuration(ms) + " old"
 	}
 	from := "made by hand"
 	if s.Declared {
@@ -177,14 +158,14 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	}
 	rows := [][]string{{"Workflow", s.Module + "/" + s.Target}}
 	for i := range s.Arguments {
-		text, err := jsonText(ctx, c, &s.Arguments[i])
+		text, err := human.ValueJSON(ctx, c, &s.Arguments[i])
 		if err != nil {
 			return err
 		}
-		rows = append(rows, []string{fmt.Sprintf("Argument %d", i+1), oneLine(text)})
+		rows = append(rows, []string{fmt.Sprintf("Argument %d", i+1), human.OneLine(text)})
 	}
 	if s.Each != nil {
-		rows = append(rows, []string{"Values", whenText(s)}, []string{"State", nextText(s)})
+		rows = append(rows, []string{"Values", human.FormatSchedule(s)}, []string{"State", nextText(s)})
 		for _, value := range s.Each.Failed {
 			rows = append(rows, []string{"Failed", string(value)})
 		}
@@ -196,7 +177,7 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	if len(s.Labels) > 0 {
 		rows = append(rows, []string{"Labels", labelsText(s.Labels)})
 	}
-	rows = append(rows, [][]string{{"From", from}, {"When", whenText(s)}, {"Next run", nextText(s)}, {"Overlap", s.Overlap}, {"Catches up with", catchUp}}...)
+	rows = append(rows, [][]string{{"From", from}, {"When", human.FormatSchedule(s)}, {"Next run", nextText(s)}, {"Overlap", s.Overlap}, {"Catches up with", catchUp}}...)
 	if s.Stranded != nil {
 		rows = append(rows, []string{"Latest run", strandedText(s.Stranded)})
 	}
@@ -266,7 +247,7 @@ func (o *schedulesPutOptions) options() (map[string]any, error) {
 			out[field] = text
 			continue
 		}
-		ms, err := timeOf(text)
+		ms, err := human.ParseDuration(text)
 		if err != nil {
 			return nil, fmt.Errorf("--%s: %w", flag, err)
 		}
@@ -344,7 +325,7 @@ var longStep = regexp.MustCompile(`^\s*\*/([6-9]\d|\d{3,})\s`)
 
 // put has the schedule made or changed, and says when it is due next.
 func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client, r client.ScheduleRequest) error {
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	did, change := "Updated", c.UpdateSchedule
 	if o.create {
@@ -400,7 +381,7 @@ func listDueTimes(ctx context.Context, a *app, args []string) error {
 
 // runSchedule starts a run of a schedule.
 func runSchedule(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	run, err := c.RunSchedule(ctx, workspace, args[0])
 	if err != nil {
@@ -420,7 +401,7 @@ func runSchedule(ctx context.Context, a *app, c *client.Client, workspace string
 // changeSchedule returns a command that applies one change to a schedule.
 func changeSchedule(did string, change func(*client.Client, context.Context, string, string) error) runFunc {
 	return inWorkspace(func(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
-		ctx, cancel := context.WithTimeout(ctx, submitPatience)
+		ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 		defer cancel()
 		if err := change(c, ctx, workspace, args[0]); err != nil {
 			return err

@@ -13,8 +13,11 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/pflag"
-	"golang.org/x/term"
+	xterm "golang.org/x/term"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
@@ -39,8 +42,8 @@ func (o *secretsSetOptions) AddFlags(f *pflag.FlagSet) {
 func (o *secretsSetOptions) run(ctx context.Context, a *app, args []string) error {
 	name, _, valued := strings.Cut(args[0], "=")
 	if valued || len(args) > 1 {
-		return &hintError{errors.New("the value of a secret cannot be an argument, because other users can see those"),
-			"run 'coflux secrets set " + name + "' and type it, or give it on stdin"}
+		return clierr.WithHint(errors.New("the value of a secret cannot be an argument, because other users can see those"),
+			"run 'coflux secrets set "+name+"' and type it, or give it on stdin")
 	}
 	c, id, err := a.workspace(ctx)
 	if err != nil {
@@ -50,7 +53,7 @@ func (o *secretsSetOptions) run(ctx context.Context, a *app, args []string) erro
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := c.SetSecret(ctx, id, name, value); err != nil {
 		return err
@@ -99,9 +102,9 @@ func blankEnds(value string) string {
 		switch lines := strings.Count(end.blanks, "\n"); {
 		case end.blanks == "":
 		case lines == len(end.blanks):
-			found = append(found, end.verb+" "+count(lines, "more line end"))
+			found = append(found, end.verb+" "+human.Count(lines, "more line end"))
 		case strings.Trim(end.blanks, " ") == "":
-			found = append(found, end.verb+" "+count(len(end.blanks), "space"))
+			found = append(found, end.verb+" "+human.Count(len(end.blanks), "space"))
 		default:
 			found = append(found, end.verb+" spaces, tabs or line ends")
 		}
@@ -112,20 +115,20 @@ func blankEnds(value string) string {
 // readPassword reads a line from a terminal without showing it. The terminal is as before when ctx ends, too.
 func readPassword(ctx context.Context) (line []byte, err error) {
 	fd := int(os.Stdin.Fd())
-	before, err := term.GetState(fd)
+	before, err := xterm.GetState(fd)
 	if err != nil {
 		return nil, err
 	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		line, err = term.ReadPassword(fd)
+		line, err = xterm.ReadPassword(fd)
 	}()
 	select {
 	case <-done:
 		return line, err
 	case <-ctx.Done():
-		return nil, errors.Join(ctx.Err(), term.Restore(fd, before))
+		return nil, errors.Join(ctx.Err(), xterm.Restore(fd, before))
 	}
 }
 
@@ -158,7 +161,7 @@ func listSecrets(ctx context.Context, a *app, c *client.Client, id string, _ []s
 		if s.SetBy != nil {
 			by = *s.SetBy
 		}
-		set := timeText(s.SetAt)
+		set := human.FormatTime(s.SetAt)
 		if s.Locked {
 			locked, set = true, "cannot be read"
 		}
@@ -172,7 +175,7 @@ func listSecrets(ctx context.Context, a *app, c *client.Client, id string, _ []s
 
 // deleteSecret forgets a secret of the workspace that the settings name.
 func deleteSecret(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := c.DeleteSecret(ctx, id, args[0]); err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/BurntSushi/toml"
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 	"github.com/coflux-mesh/coflux/node/text/suggest"
@@ -93,9 +94,9 @@ func readSettings(name string, asked bool) (s fileSettings, err error) {
 		}
 		unknown := fmt.Errorf("the configuration file %s has the unknown key %s", name, key)
 		if meant := suggest.Closest(strings.ToLower(key[len(key)-1]), known); meant != "" {
-			return s, settingsError{&hintError{unknown, "did you mean " + meant + "?"}}
+			return s, settingsError{clierr.WithHint(unknown, "did you mean "+meant+"?")}
 		}
-		return s, settingsError{&hintError{unknown, "the keys are " + strings.Join(settingKeys, ", ")}}
+		return s, settingsError{clierr.WithHint(unknown, "the keys are "+strings.Join(settingKeys, ", "))}
 	}
 	return s, nil
 }

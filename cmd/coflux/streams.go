@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -30,7 +32,7 @@ func (a *app) printStream(ctx context.Context, c *client.Client, workspace, stre
 			return err
 		}
 		for _, item := range page.Items {
-			text, err := jsonText(ctx, c, item.Value)
+			text, err := human.ValueJSON(ctx, c, item.Value)
 			if err != nil {
 				return err
 			}
@@ -51,9 +53,9 @@ func (a *app) printStream(ctx context.Context, c *client.Client, workspace, stre
 			fmt.Fprintln(a.stderr, printable(end.Error.Traceback()))
 			return errQuiet
 		case end.Error != nil:
-			return outcomeError{fmt.Errorf("the stream ended after %d items (%s): %s", next, end.Reason, end.Error.Message)}
+			return clierr.Failed(fmt.Errorf("the stream ended after %d items (%s): %s", next, end.Reason, end.Error.Message))
 		default:
-			return outcomeError{fmt.Errorf("the stream ended after %d items: %s", next, end.Reason)}
+			return clierr.Failed(fmt.Errorf("the stream ended after %d items: %s", next, end.Reason))
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -27,9 +28,9 @@ func TestStuckSteps(t *testing.T) {
 	for _, c := range []struct {
 		after time.Duration
 		want  string
-	}{{queuePatience - time.Millisecond, "Queued"}, {queuePatience, "Queued: " + noNode}} {
+	}{{runview.StuckAfter - time.Millisecond, "Queued"}, {runview.StuckAfter, "Queued: " + noNode}} {
 		now := time.UnixMilli(fakeCreated).Add(c.after)
-		if got := annotation(doc.Steps["R1:2"].Executions["1"], now); got != c.want {
+		if got := runview.Annotation(doc.Steps["R1:2"].Executions["1"], now); got != c.want {
 			t.Errorf("after %s: %q", c.after, got)
 		}
 		lines.tick(doc, now)

@@ -13,6 +13,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -33,10 +36,6 @@ can take a step, the command says why. The exit status is 0 if the workflow retu
 
   coflux submit --result shop/total 2026-12 | jq .revenue
 `
-
-// submitPatience bounds how long a submission is repeated, with the same request id, while no leader
-// answers.
-const submitPatience = 30 * time.Second
 
 // submitOptions start a workflow.
 type submitOptions struct {
@@ -63,7 +62,7 @@ func (o *submitOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.noWait, "no-wait", false, "return right after the submission, and say 'Workflow submitted (run: ID).', or the same as JSON with -o json")
 	f.BoolVar(&o.result, "result", false, "print the workflow's result as JSON, and nothing else, on stdout")
 	f.StringVar(&o.idempotencyKey, "idempotency-key", "", "return the run that was submitted with this `KEY` within the last 24 hours, if there is one")
-	f.Var((*secondsValue)(&o.delay), "delay", "start after so many `SECONDS`, or after 5m, instead of the workflow's own delay")
+	f.Var((*human.SecondsFlag)(&o.delay), "delay", "start after so many `SECONDS`, or after 5m, instead of the workflow's own delay")
 	f.StringVar(&o.at, "at", "", "start at `TIME`, and return at once: 18:30, 2h (from now), 'tomorrow 8:00', '2026-12-24 18:30' on the clock of this machine, or with a zone, 2026-12-24T18:30:00Z")
 	f.IntVar(&o.priority, "priority", 0, "let the run and all that it calls start before others, with a `PRIORITY` of up to 9, or after them, down to 0; if not given: as the workflow says, or 5")
 	addLabels(f, &o.labels, "the run")
@@ -83,7 +82,7 @@ func (o *submitOptions) run(ctx context.Context, a *app, args []string) error {
 		return fmt.Errorf("the delay %v is not a number of seconds from 0 on: check --delay", o.delay)
 	}
 	if o.at != "" {
-		if o.start, err = futureOf(o.at, a.now()); err != nil {
+		if o.start, err = human.ParseFuture(o.at, a.now()); err != nil {
 			return err
 		}
 	}
@@ -157,7 +156,7 @@ func (a *app) ensureWorkspace(ctx context.Context) (*client.Client, string, erro
 }
 
 func (a *app) createWorkspace(ctx context.Context, c *client.Client) (string, error) {
-	patient, cancel := context.WithTimeout(ctx, submitPatience)
+	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	id, err := c.CreateWorkspace(patient, a.opts.workspace, "")
 	var refused *client.Error
@@ -175,16 +174,13 @@ func (a *app) createWorkspace(ctx context.Context, c *client.Client) (string, er
 	return id, nil
 }
 
-// importPoll is how often it is asked whether a module was imported.
-const importPoll = 200 * time.Millisecond
-
 // definition reads how a workflow is registered. If a node still imports its module, that is waited for.
 func definition(ctx context.Context, c *client.Client, workspace, module, target string) (client.Document[client.Workflow], error) {
-	patient, cancel := context.WithTimeout(ctx, submitPatience)
+	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	for {
 		def, err := c.Workflow(ctx, workspace, module, target)
-		if !client.IsCode(err, client.CodeImporting) || sleep(patient, importPoll) != nil {
+		if !client.IsCode(err, client.CodeImporting) || wait.Sleep(patient, wait.ImportPollInterval) != nil {
 			return def, err
 		}
 		if c.OnRetry != nil {
@@ -299,7 +295,7 @@ func byName(refusal error, args, named []string, parameters []client.Parameter) 
 	}
 	for _, arg := range args {
 		if name, _, named := strings.Cut(arg, "="); named && slices.Contains(known, name) {
-			return &hintError{refusal, "to give an argument by its name, write --arg " + shellQuoted(arg)}
+			return clierr.WithHint(refusal, "to give an argument by its name, write --arg "+human.ShellQuote(arg))
 		}
 	}
 	return refusal
@@ -307,7 +303,7 @@ func byName(refusal error, args, named []string, parameters []client.Parameter) 
 
 func (o *submitOptions) send(ctx context.Context, c *client.Client, r client.SubmitRequest) (client.Submitted, error) {
 	learn(ctx, c)
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	r.IdempotencyKey = o.idempotencyKey
 	got, err := c.Submit(ctx, r)
@@ -329,10 +325,10 @@ func registered(ctx context.Context, c *client.Client, workspace, module, target
 	}
 	err = fmt.Errorf("failed to get workflow: %w", err)
 	if why := importFailure(ctx, c, module); why != "" && client.IsCode(err, client.CodeNotFound) {
-		return nil, &hintError{err, why}
+		return nil, clierr.WithHint(err, why)
 	}
 	if client.IsCode(err, client.CodeNotFound) && hintFor(err) == "" {
-		err = &hintError{err, "'coflux workflows' lists the workflows, 'coflux nodes' says which modules failed to load"}
+		err = clierr.WithHint(err, "'coflux workflows' lists the workflows, 'coflux nodes' says which modules failed to load")
 	}
 	return nil, err
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 )
 
 // A step that is suspended, or recurs, is no failure, in the tree as in the lines of dev.
@@ -17,14 +19,14 @@ func TestSuspendedSteps(t *testing.T) {
 		fakeStep("R1", 2, "polls", `"R1:1:2"`, "", recurred, "queued"),
 	))
 	var got []string
-	for _, l := range treeLines("R1", doc, time.UnixMilli(fakeCreated+2010), nil) {
-		got = append(got, l.render(0, false))
+	for _, l := range runview.Tree("R1", doc, time.UnixMilli(fakeCreated+2010), nil) {
+		got = append(got, l.Render(0, false))
 	}
 	if diff := cmp.Diff("○ 1:2 example1.repo/saves [R1]  n1  suspended", got[0]); diff != "" || !strings.HasSuffix(got[len(got)-1], "Queued") {
 		t.Errorf("%s%q", diff, got)
 	}
 	for number, want := range map[string]string{"R1:1": "followed", "R1:2": "followed"} {
-		if got := stateOf(doc.Steps[number].Executions["1"]); got != want {
+		if got := runview.State(doc.Steps[number].Executions["1"]); got != want {
 			t.Errorf("%s counts as %s", number, got)
 		}
 	}

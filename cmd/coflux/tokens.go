@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -94,7 +96,7 @@ func (o *tokensCreateOptions) AddFlags(f *pflag.FlagSet) {
 func (o *tokensCreateOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	q := client.NewToken{Name: o.name, Role: o.role, Workspaces: o.workspaces}
 	if o.expires != "" {
-		at, err := futureOf(o.expires, a.now())
+		at, err := human.ParseFuture(o.expires, a.now())
 		if err != nil {
 			return fmt.Errorf("--expires: %w", err)
 		}
@@ -115,7 +117,7 @@ func (o *tokensCreateOptions) run(ctx context.Context, a *app, c *client.Client,
 // revokeToken revokes a token.
 func revokeToken(ctx context.Context, a *app, args []string) error {
 	if strings.HasPrefix(args[0], "cflx_") {
-		return &hintError{errors.New("this is the token itself: give its id"), "'coflux tokens list' shows the ids; everybody on this machine could read that token just now"}
+		return clierr.WithHint(errors.New("this is the token itself: give its id"), "'coflux tokens list' shows the ids; everybody on this machine could read that token just now")
 	}
 	c, err := a.client()
 	if err != nil {

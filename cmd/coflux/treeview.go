@@ -7,12 +7,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 // liveRun is what is followed of a run besides its steps: progress, questions, and what it prints unless that is not wanted.
 type liveRun struct {
-	progress  *bars
+	progress  *runview.Progress
 	questions *questions
 	output    *output // may be nil
 }
@@ -22,7 +24,7 @@ func (a *app) follow(ctx context.Context, c *client.Client, workspace, run strin
 	ctx, cancel := context.WithCancel(ctx)
 	l = &liveRun{questions: a.newQuestions(c), output: output}
 	var ended func()
-	l.progress, ended = followBars(ctx, c, workspace, run)
+	l.progress, ended = runview.FollowProgress(ctx, c, workspace, run)
 	answered := l.questions.follow(ctx, workspace, run)
 	if output != nil {
 		output.follow(ctx)
@@ -42,7 +44,7 @@ func (a *app) follow(ctx context.Context, c *client.Client, workspace, run strin
 type treeView struct {
 	run      string
 	live     *liveRun
-	screen   *screen
+	screen   *term.Screen
 	readLine func() (string, error) // gives a line that is typed from now on
 
 	asking *question // stands on the terminal, which is not redrawn meanwhile
@@ -62,7 +64,7 @@ func (v *treeView) tick(doc *client.Run, now time.Time) {
 		return
 	}
 	v.print(doc)
-	v.screen.draw(append(treeLines(v.run, doc, now, v.live.progress), v.live.questions.lines()...))
+	v.screen.Draw(append(runview.Tree(v.run, doc, now, v.live.progress), v.live.questions.lines()...))
 	if v.readLine != nil {
 		v.ask()
 	}
@@ -73,28 +75,28 @@ func (v *treeView) print(doc *client.Run) {
 	if v.live.output == nil {
 		return
 	}
-	var lines []line
+	var lines []term.Line
 	for _, l := range v.live.output.take() {
-		if v.screen.plain {
+		if v.screen.Plain {
 			lines = append(lines, l.line(doc))
 		} else {
 			lines = append(lines, l.coloured(doc))
 		}
 	}
-	v.screen.print(lines)
+	v.screen.Print(lines)
 }
 
 func (v *treeView) finish(doc *client.Run, now time.Time) {
 	if v.asking != nil {
-		v.screen.keep(false)
+		v.screen.Keep(false)
 	}
 	if v.live.output != nil {
 		if err := v.live.output.read(context.Background(), func() { v.print(doc) }); err != nil {
-			v.screen.print([]line{{{plain, missingText(v.run, err)}}})
+			v.screen.Print([]term.Line{{term.Plain(missingText(v.run, err))}})
 		}
 	}
-	width, _ := v.screen.size()
-	v.screen.finish(fitted(treeLines(v.run, doc, now, v.live.progress), width))
+	width, _ := v.screen.Size()
+	v.screen.Finish(term.Wrap(runview.Tree(v.run, doc, now, v.live.progress), width))
 }
 
 // ask puts the first question that was not left open on the terminal.
@@ -105,7 +107,7 @@ func (v *treeView) ask() {
 		return
 	}
 	v.asking = &open[i]
-	v.screen.prompt(fmt.Sprintf("  Your answer (%s; Enter leaves it open): ", v.asking.form.choices()))
+	v.screen.Prompt(fmt.Sprintf("  Your answer (%s; Enter leaves it open): ", v.asking.form.choices()))
 	if v.typed == nil { // else the line for a question that was answered elsewhere is still awaited
 		v.typed = make(chan typedLine, 1)
 		go func(to chan<- typedLine) {
@@ -121,14 +123,14 @@ func (v *treeView) answered() bool {
 	select {
 	case l := <-v.typed:
 		v.asking, v.typed = nil, nil
-		v.screen.keep(l.err == nil)
+		v.screen.Keep(l.err == nil)
 		switch text := strings.TrimSpace(l.text); {
 		case l.err != nil:
 			v.readLine = nil // the input has ended
 		case text == "":
 			v.later[q.id] = true
 		default:
-			v.screen.print(v.live.questions.respond(q, text))
+			v.screen.Print(v.live.questions.respond(q, text))
 		}
 		return true
 	default:
@@ -137,6 +139,6 @@ func (v *treeView) answered() bool {
 		return false
 	}
 	v.asking = nil
-	v.screen.keep(false)
+	v.screen.Keep(false)
 	return true
 }

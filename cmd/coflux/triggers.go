@@ -10,6 +10,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -63,7 +66,7 @@ func listTriggers(ctx context.Context, a *app, c *client.Client, workspace strin
 		t := doc.Value[name]
 		looked, latest := "-", "-"
 		if t.Looked != nil && t.Looked.At > 0 {
-			looked = timeText(t.Looked.At)
+			looked = human.FormatTime(t.Looked.At)
 		}
 		if len(t.Past) > 0 {
 			latest = t.Past[len(t.Past)-1].RunID
@@ -80,7 +83,7 @@ func listTriggers(ctx context.Context, a *app, c *client.Client, workspace strin
 func triggerState(t client.Trigger) string {
 	waiting := ""
 	if t.Waiting > 0 {
-		waiting = fmt.Sprintf(", and has %s still to start", count(t.Waiting, "run"))
+		waiting = fmt.Sprintf(", and has %s still to start", human.Count(t.Waiting, "run"))
 	}
 	if t.Overdue != "" {
 		waiting += "; " + t.Overdue
@@ -142,14 +145,14 @@ func inspectTrigger(ctx context.Context, a *app, args []string) error {
 	}
 	t, ok := doc.Value[name]
 	if !ok {
-		return &hintError{notFound("there is no trigger " + name), "'coflux triggers' shows those that exist"}
+		return clierr.WithHint(notFound("there is no trigger "+name), "'coflux triggers' shows those that exist")
 	}
 	if a.json() {
 		return a.printJSONValue(t)
 	}
 	rows := append([][]string{{"Workflow", name}, {"Watches", t.Watches}}, sourceRows(t.Source)...)
 	if look := t.Looked; look != nil && look.At > 0 {
-		rows = append(rows, []string{"Polled", timeText(look.At) + onNode(look.Node) + ", " + foundText(*look)})
+		rows = append(rows, []string{"Polled", human.FormatTime(look.At) + onNode(look.Node) + ", " + foundText(*look)})
 		for _, note := range look.Notes {
 			rows = append(rows, []string{"Note", note})
 		}
@@ -158,12 +161,12 @@ func inspectTrigger(ctx context.Context, a *app, args []string) error {
 		rows = append(rows, []string{"Note", "it looks like " + t.Resembles + " under a new name, and has started without that trigger's state"})
 	}
 	if t.ExpectedBy > 0 && t.Overdue == "" {
-		rows = append(rows, []string{"Expected by", timeText(t.ExpectedBy)})
+		rows = append(rows, []string{"Expected by", human.FormatTime(t.ExpectedBy)})
 	}
 	if t.Looking {
 		rows = append(rows, []string{"Next poll", "is in progress"})
 	} else if t.Next != nil {
-		rows = append(rows, []string{"Next poll", timeText(*t.Next)})
+		rows = append(rows, []string{"Next poll", human.FormatTime(*t.Next)})
 	}
 	if err := a.facts(append(rows, []string{"State", triggerState(t)}, []string{"Runs so far", strconv.FormatInt(t.Started, 10)})); err != nil {
 		return err
@@ -173,7 +176,7 @@ func inspectTrigger(ctx context.Context, a *app, args []string) error {
 	}
 	rows = nil
 	for _, p := range slices.Backward(t.Past) {
-		rows = append(rows, []string{timeText(p.At), p.RunID, cmp.Or(p.Status, "-"), p.What})
+		rows = append(rows, []string{human.FormatTime(p.At), p.RunID, cmp.Or(p.Status, "-"), p.What})
 	}
 	if err := a.section("Latest runs", rows, "Time", "Run", "Status", "For"); err != nil || t.Started == 0 {
 		return err
@@ -191,7 +194,7 @@ func (a *app) printFailedRuns(ctx context.Context, c *client.Client, workspace, 
 	}
 	var rows [][]string
 	for _, run := range page.Value.Runs {
-		rows = append(rows, []string{timeText(run.CreatedAt), run.RunID, cmp.Or(run.Labels["file"], run.Arguments), run.Error})
+		rows = append(rows, []string{human.FormatTime(run.CreatedAt), run.RunID, cmp.Or(run.Labels["file"], run.Arguments), run.Error})
 	}
 	if err := a.section("Failed runs", rows, "Time", "Run", "For", "Error"); err != nil || len(rows) == 0 {
 		return err
@@ -216,7 +219,7 @@ func sourceRows(s client.Source) (rows [][]string) {
 		rows = append(rows, []string{"Expects", expect})
 	}
 	if s.Every > 0 {
-		rows = append(rows, []string{"Polls", "every " + spanText(s.Every)})
+		rows = append(rows, []string{"Polls", "every " + human.FormatDuration(s.Every)})
 	}
 	gets := "the path"
 	switch {
@@ -234,7 +237,7 @@ func sourceRows(s client.Source) (rows [][]string) {
 	if s.Marker != "" {
 		whole = "when its marker " + s.Marker + " is there"
 	} else if s.Rest > 0 {
-		whole = "when it has not changed for " + spanText(s.Rest)
+		whole = "when it has not changed for " + human.FormatDuration(s.Rest)
 	}
 	if s.ByContent {
 		whole += ", unless its content has had a run"
@@ -245,7 +248,7 @@ func sourceRows(s client.Source) (rows [][]string) {
 func foundText(look client.Look) string {
 	switch {
 	case look.Runs > 0:
-		return "found something for " + count(look.Runs, "run")
+		return "found something for " + human.Count(look.Runs, "run")
 	case look.Error != "":
 		return "failed"
 	}
@@ -278,7 +281,7 @@ func testTrigger(ctx context.Context, a *app, args []string) error {
 		a.printTrial(look)
 	}
 	if look.Error != "" {
-		return outcomeError{errors.New("the poll failed" + onNode(look.Node) + ": " + look.Error)}
+		return clierr.Failed(errors.New("the poll failed" + onNode(look.Node) + ": " + look.Error))
 	}
 	return err
 }
@@ -286,7 +289,7 @@ func testTrigger(ctx context.Context, a *app, args []string) error {
 func (a *app) printTrial(look client.Look) {
 	var lines []string
 	if look.Runs > 0 {
-		lines = append(lines, fmt.Sprintf("A poll%s would start %s now, for:", onNode(look.Node), count(look.Runs, "run")))
+		lines = append(lines, fmt.Sprintf("A poll%s would start %s now, for:", onNode(look.Node), human.Count(look.Runs, "run")))
 	} else if look.Error == "" {
 		lines = append(lines, "A poll"+onNode(look.Node)+" would start nothing now.")
 	}
@@ -328,7 +331,7 @@ func (a *app) changeTrigger(ctx context.Context, verb, did, word string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := c.ChangeTrigger(ctx, verb, workspace, name); err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -70,26 +69,6 @@ func TestValuesAreJSON(t *testing.T) {
 	}
 }
 
-func TestTexts(t *testing.T) {
-	t.Parallel()
-	for d, want := range map[time.Duration]string{
-		-time.Second: "0ms", 143 * time.Millisecond: "143ms", 3200 * time.Millisecond: "3.2s",
-		125 * time.Second: "2m05s", 62 * time.Minute: "1h02m", 76 * time.Hour: "3d04h",
-	} {
-		if got := shortDuration(d); got != want {
-			t.Errorf("%s: %q, want %q", d, got, want)
-		}
-	}
-	for n, want := range map[float64]string{0: "0 bytes", 1023: "1023 bytes", 1024: "1.0KiB", 5 << 20: "5.0MiB", 1 << 50: "1024.0TiB"} {
-		if got := sizeText(n); got != want {
-			t.Errorf("%v: %q, want %q", n, got, want)
-		}
-	}
-	if got, want := printable("a\x1b[31m\tb\nc\x00"), "a\\x1b[31m\tb\nc\\x00"; got != want {
-		t.Errorf("%q, want %q", got, want)
-	}
-}
-
 func TestParseExecution(t *testing.T) {
 	t.Parallel()
 	for in, want := range map[string]execution{"R1": {run: "R1"}, "R1:2": {run: "R1", step: 2}, "R1:2:3": {run: "R1", step: 2, attempt: 3},
@@ -117,11 +96,9 @@ func TestValuesThatJSONLacksAreReadInPython(t *testing.T) {
 	}
 }
 
-func TestOneLine(t *testing.T) {
+func TestPrintable(t *testing.T) {
 	t.Parallel()
-	long, err := new(render.Renderer).Render([]byte(`{"type":"dict","items":["text","` + strings.Repeat("a [\\n ", 20) + `","more",[{}, ` + strings.Repeat("1", 100) + `]]}`))
-	want := `{"text": "` + strings.Repeat("a [\\n ", 20) + `", "more": [{}, ` + strings.Repeat("1", 100) + `]}`
-	if got := oneLine(long); err != nil || !strings.Contains(long, "\n") || got != want {
-		t.Errorf("%s\nwant %s", got, want)
+	if got, want := printable("a\x1b[31m\tb\nc\x00"), "a\\x1b[31m\tb\nc\\x00"; got != want {
+		t.Errorf("%q, want %q", got, want)
 	}
 }

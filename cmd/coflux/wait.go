@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -14,8 +17,6 @@ const (
 	firstPoll    = time.Second
 	awaitPoll    = 10 * time.Second
 	redrawPeriod = 100 * time.Millisecond
-	// queuePatience is how long a step is queued before it is said that no node can take it: one may be just starting.
-	queuePatience = 3 * time.Second
 )
 
 // runView shows a run while it is watched.
@@ -65,7 +66,7 @@ func (a *app) printOutcome(ctx context.Context, c *client.Client, workspace, run
 		if err := a.printStream(ctx, c, workspace, stream); err == nil || ctx.Err() == nil {
 			return err
 		}
-		return outcomeError{fmt.Errorf("interrupted: 'coflux runs result %s' prints the items again, from the first one on", run)}
+		return clierr.Failed(fmt.Errorf("interrupted: 'coflux runs result %s' prints the items again, from the first one on", run))
 	}
 	text, err := a.resultText(ctx, c, result)
 	if err != nil {
@@ -101,7 +102,7 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 			a.say("%s", questions.text(q))
 		}
 		for _, reason := range got.Reasons {
-			if waited >= queuePatience && !told[reason] {
+			if waited >= runview.StuckAfter && !told[reason] {
 				told[reason] = true
 				a.say("queued: %s", reason)
 			}
@@ -114,7 +115,7 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 		case err != nil && ctx.Err() != nil:
 			return nil, ctx.Err()
 		case client.IsCode(err, client.CodeNoQuorum):
-			if err := sleep(ctx, time.Second); err != nil {
+			if err := wait.Sleep(ctx, time.Second); err != nil {
 				return nil, err
 			}
 		case err != nil:
@@ -125,27 +126,15 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 	}
 }
 
-// sleep waits for d, or for the context's end.
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
-}
-
 // detached says that a run goes on, if the wait for it has ended because of a signal or because no node answers.
 func detached(ctx context.Context, run string, err error) error {
 	if ctx.Err() == nil {
 		if refused := (*client.Error)(nil); errors.As(err, &refused) {
 			return err
 		}
-		return &hintError{err, fmt.Sprintf("run %s goes on without this command; when a node answers again, 'coflux runs inspect --wait %s' waits for it", run, run)}
+		return clierr.WithHint(err, fmt.Sprintf("run %s goes on without this command; when a node answers again, 'coflux runs inspect --wait %s' waits for it", run, run))
 	}
-	return outcomeError{fmt.Errorf("interrupted: run %s goes on; 'coflux runs inspect --wait %s' waits for it again, and 'coflux runs cancel %s' stops it", run, run, run)}
+	return clierr.Failed(fmt.Errorf("interrupted: run %s goes on; 'coflux runs inspect --wait %s' waits for it again, and 'coflux runs cancel %s' stops it", run, run, run))
 }
 
 // waitTree shows the live tree until every step's latest attempt has a result.

@@ -12,10 +12,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/api/webhook"
 	"github.com/coflux-mesh/coflux/node/text/decode"
-	"github.com/spf13/pflag"
 )
 
 const webhooksHelp = `A POST request to the address of a webhook starts its workflow. The address works at every node, and needs no token but a secret of its own.
@@ -80,7 +84,7 @@ func (o *webhooksPutOptions) AddFlags(f *pflag.FlagSet) {
 	}
 	f.StringVar(&o.body, "body", "", "give the whole body to this `PARAMETER`; \"\" = its fields are the arguments")
 	f.StringArrayVar(&o.headers, "header", nil, "give a parameter the value of a header, as `PARAMETER=HEADER`; may be repeated, \"\" = none")
-	f.Var((*spanValue)(&o.wait), "wait", "answer with the result if the run ends within this time, at most 5m; 0 = answer at once")
+	f.Var((*human.DurationFlag)(&o.wait), "wait", "answer with the result if the run ends within this time, at most 5m; 0 = answer at once")
 	f.IntVar(&o.perMinute, "per-minute", 0, "start at most `N` runs a minute"+usual("60"))
 	f.StringVar(&o.maxSize, "max-size", "", "refuse bodies above this `SIZE`, at most 25M"+usual("1M"))
 	f.StringVar(&o.sender.Preset, "sender", "", "expect the signature and delivery id of this `SERVICE`: "+strings.Join(webhook.Presets(), ", ")+"; \"\" = none")
@@ -95,7 +99,7 @@ func (o *webhooksPutOptions) fields() (fields map[string]any, err error) {
 		if parameter, header, ok := strings.Cut(pair, "="); ok {
 			headers[parameter] = header
 		} else if pair != "" {
-			return nil, &hintError{fmt.Errorf("--header %s does not say which parameter gets it", printable(pair)), "write it like --header event=X-GitHub-Event"}
+			return nil, clierr.WithHint(fmt.Errorf("--header %s does not say which parameter gets it", printable(pair)), "write it like --header event=X-GitHub-Event")
 		}
 	}
 	fields = map[string]any{}
@@ -137,7 +141,7 @@ func (o *webhooksPutOptions) run(ctx context.Context, a *app, args []string) err
 	case o.add:
 		return a.changeWebhook(ctx, "add", "Added", args[0], fields)
 	case len(fields) == 0:
-		return &hintError{errors.New("nothing is to be changed"), "'coflux help webhooks update' lists the flags"}
+		return clierr.WithHint(errors.New("nothing is to be changed"), "'coflux help webhooks update' lists the flags")
 	}
 	return a.changeWebhook(ctx, "update", "Updated", args[0], fields)
 }
@@ -165,7 +169,7 @@ func (a *app) changeWebhook(ctx context.Context, how, did, name string, fields m
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	made, err := c.ChangeWebhook(ctx, how, workspace, name, fields)
 	if err != nil {
@@ -238,10 +242,10 @@ func webhookRows(c *client.Client, all []client.Webhook, details bool) [][]strin
 		case details:
 			answer := "at once"
 			if h.Wait > 0 {
-				answer = "with the result, within " + spanText(h.Wait)
+				answer = "with the result, within " + human.FormatDuration(h.Wait)
 			}
-			limits := fmt.Sprintf("%s a minute, %s for a body", count(h.PerMinute, "run"), sizeText(float64(h.MaxSize)))
-			row = append(row, c.Node()+h.Path, webhookSender(h), webhookArguments(h), answer, limits, "made "+timeText(h.RenewedAt)+byWhom(h.RenewedBy), accepted, webhookRepeat(h), refused)
+			limits := fmt.Sprintf("%s a minute, %s for a body", human.Count(h.PerMinute, "run"), human.FormatSize(float64(h.MaxSize)))
+			row = append(row, c.Node()+h.Path, webhookSender(h), webhookArguments(h), answer, limits, "made "+human.FormatTime(h.RenewedAt)+byWhom(h.RenewedBy), accepted, webhookRepeat(h), refused)
 		case h.RefusedAt != nil && (h.CalledAt == nil || *h.RefusedAt > *h.CalledAt):
 			row = append(row, refused, h.Path)
 		default:
@@ -299,7 +303,7 @@ func webhookRepeat(h client.Webhook) string {
 	if h.RepeatedAt == nil || h.RepeatedRunID == nil {
 		return "-"
 	}
-	text := timeText(*h.RepeatedAt) + " a repeat, no new run; first run " + *h.RepeatedRunID
+	text := human.FormatTime(*h.RepeatedAt) + " a repeat, no new run; first run " + *h.RepeatedRunID
 	if h.RepeatedStatus != nil {
 		text += ", " + *h.RepeatedStatus
 	}
@@ -310,12 +314,12 @@ func webhookRepeat(h client.Webhook) string {
 func webhookCalls(h client.Webhook) (accepted, refused string) {
 	accepted, refused = "never", "never"
 	if h.RefusedAt != nil && h.Refusal != nil {
-		refused = timeText(*h.RefusedAt) + " refused: " + *h.Refusal
+		refused = human.FormatTime(*h.RefusedAt) + " refused: " + *h.Refusal
 	}
 	if h.CalledAt == nil || h.Outcome == nil {
 		return accepted, refused
 	}
-	accepted = timeText(*h.CalledAt) + " "
+	accepted = human.FormatTime(*h.CalledAt) + " "
 	switch {
 	case *h.Outcome == "repeated" && h.RepeatedAt != nil && *h.RepeatedAt == *h.CalledAt:
 		accepted = webhookRepeat(h)

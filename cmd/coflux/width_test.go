@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
 )
 
 // views are the commands that show something of the mesh. What a run printed or returned is not broken, so that it can be copied.
@@ -35,8 +37,8 @@ func TestNothingIsTooWide(t *testing.T) {
 				t.Errorf("coflux %s says nothing: status %d", line, code)
 			}
 			for row := range strings.Lines(text) {
-				if row = strings.TrimRight(row, "\n"); cells(row) > width && strings.Contains(strings.TrimSpace(row), " ") {
-					t.Errorf("coflux %s on %d columns: %d\n%s", line, width, cells(row), row)
+				if row = strings.TrimRight(row, "\n"); term.Width(row) > width && strings.Contains(strings.TrimSpace(row), " ") {
+					t.Errorf("coflux %s on %d columns: %d\n%s", line, width, term.Width(row), row)
 				}
 			}
 		}
@@ -79,23 +81,5 @@ Workflow.
 		if !strings.Contains(stdout.String(), "\x1b[31m") {
 			t.Errorf("a failure is not red: %q", stdout)
 		}
-	}
-}
-
-// A long line of a tree goes on below itself, with its styles.
-func TestLinesFit(t *testing.T) {
-	t.Parallel()
-	l := line{{plain, "  "}, {red, "✗ "}, {bold, "web/read_page"}, {plain, " × 5000"}, {dim, "  4994 done, 6 failed"}, {red, "  HTTPError: 404 for this page"}}
-	var got strings.Builder
-	for _, row := range fitted([]line{l, {{plain, "short"}}}, 40) {
-		got.WriteString(row.render(0, false) + "\n")
-	}
-	want := `  ✗ web/read_page × 5000  4994 done, 6
-      failed  HTTPError: 404 for this
-      page
-short
-`
-	if diff := cmp.Diff(want, got.String()); diff != "" {
-		t.Error(diff)
 	}
 }

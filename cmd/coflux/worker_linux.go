@@ -9,10 +9,12 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/coflux-mesh/coflux/node/code/modules"
-	"github.com/coflux-mesh/coflux/node/worker"
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/node/code/modules"
+	"github.com/coflux-mesh/coflux/node/worker"
 )
 
 const workerHelp = `
@@ -133,8 +135,8 @@ func (o *workerOptions) config(a *app, args []string) (worker.Config, error) {
 	}
 	var err error
 	if cfg.Repos = first(args, a.listenv("COFLUX_WORKER_MODULES"), a.file.Worker.Modules, a.file.Modules); len(cfg.Repos) == 0 {
-		return cfg, &hintError{errors.New("no modules: name those whose tasks and workflows this worker runs"),
-			"for example: coflux worker example1.repo"}
+		return cfg, clierr.WithHint(errors.New("no modules: name those whose tasks and workflows this worker runs"),
+			"for example: coflux worker example1.repo")
 	}
 	cfg.Adapter = first(o.adapter, a.listenv("COFLUX_WORKER_ADAPTER"), a.file.Worker.Adapter)
 	if cfg.Concurrency, err = o.slots(a); err != nil {

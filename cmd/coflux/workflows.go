@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -34,10 +36,10 @@ func listWorkflows(ctx context.Context, a *app, c *client.Client, workspace stri
 		w := doc.Value[name]
 		last, started, usually := "-", "-", "-"
 		if len(w.Runs) > 0 {
-			last, started = w.Runs[0].Status, timeText(w.Runs[0].CreatedAt)
+			last, started = w.Runs[0].Status, human.FormatTime(w.Runs[0].CreatedAt)
 		}
 		if w.MedianMs != nil {
-			usually = shortDuration(time.Duration(*w.MedianMs) * time.Millisecond)
+			usually = human.FormatElapsed(time.Duration(*w.MedianMs) * time.Millisecond)
 		}
 		rows = append(rows, []string{name, last, started, usually, nextRun(schedulesFor(schedules.Value, w.Module, w.Target)), w.Description})
 	}
@@ -57,7 +59,7 @@ func nextRun(schedules map[string]client.Schedule) string {
 	for _, name := range slices.Sorted(maps.Keys(schedules)) {
 		switch s := schedules[name]; {
 		case s.Next != nil && !s.Paused && (next == 0 || *s.Next < next):
-			next, text = *s.Next, timeText(*s.Next)
+			next, text = *s.Next, human.FormatTime(*s.Next)
 		case s.Paused && text == "-":
 			text = "paused"
 		}
@@ -86,7 +88,7 @@ func inspectWorkflow(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return fmt.Errorf("failed to get schedules: %w", err)
 	}
-	a.printLines([]line{{{bold, module + "/" + target}}})
+	a.printLines([]term.Line{{term.Bold(module + "/" + target)}})
 	if doc.Value.Instruction != nil {
 		a.note("\n%s", strings.TrimSpace(*doc.Value.Instruction))
 	}
@@ -98,7 +100,7 @@ func inspectWorkflow(ctx context.Context, a *app, args []string) error {
 	}
 	var due [][]string
 	for name, s := range schedulesFor(schedules.Value, module, target) {
-		due = append(due, []string{name, whenText(s), nextText(s)})
+		due = append(due, []string{name, human.FormatSchedule(s), nextText(s)})
 	}
 	slices.SortFunc(due, func(x, y []string) int { return strings.Compare(x[0], y[0]) })
 	if err := a.section("Schedules", due, "Name", "When", "Next run"); err != nil {

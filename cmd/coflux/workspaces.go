@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -82,7 +84,7 @@ func pausedText(by string, at int64) string {
 		text += " by " + by
 	}
 	if at > 0 {
-		text += " since " + timeText(at)
+		text += " since " + human.FormatTime(at)
 	}
 	return text
 }
@@ -115,7 +117,7 @@ func (o *workspacesCreateOptions) run(ctx context.Context, a *app, c *client.Cli
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	id, err := c.CreateWorkspace(ctx, args[0], base)
 	if err != nil {
@@ -162,7 +164,7 @@ func (o *workspacesUpdateOptions) run(ctx context.Context, a *app, _ []string) e
 		}
 		update.Base = &base
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	if err := c.UpdateWorkspace(ctx, id, update); err != nil {
 		return err
@@ -177,7 +179,7 @@ func (o *workspacesUpdateOptions) run(ctx context.Context, a *app, _ []string) e
 // changeWorkspace returns a command that applies one change to the configured workspace.
 func changeWorkspace(did string, change func(*client.Client, context.Context, string) error) runFunc {
 	return inWorkspace(func(ctx context.Context, a *app, c *client.Client, id string, _ []string) error {
-		ctx, cancel := context.WithTimeout(ctx, submitPatience)
+		ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 		defer cancel()
 		if err := change(c, ctx, id); err != nil {
 			return err

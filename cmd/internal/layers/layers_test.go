@@ -20,15 +20,30 @@ const module = "github.com/coflux-mesh/coflux"
 // all packages below. The sentence above a row says what the package does.
 var may = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
-	"cmd/coflux":         {"node/value/render", "node/api/webhook", "node/value/preview", "node/text/decode", "node/code/modules", "node/worker", "node/api/client", "consensus/trust", "node/storage/backup", "node/mesh/recovery", "node/code/bundle", "node/code/environment", "node/value/schema", "node/text/suggest", "node/text/escape", "pyexec", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "scheduler/cron", "scheduler/holidays", "cmd/internal/...", "scheduler/timezones"},
+	"cmd/coflux":         {"consensus/trust", "node/api/client", "node/api/webhook", "node/code/bundle", "node/code/environment", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "scheduler/cron", "scheduler/holidays", "scheduler/timezones", "cmd/internal/..."},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their errors, transport to ask the mesh about a damaged node,
 	// and trust to recognise tokens.
 	"cmd/internal/daemon": {"node", "node/text/decode", "node/mesh/keys", "node/mesh/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
 	// Data for the eyes of developers: decides with the scheduler, and writes what a node would.
 	"cmd/internal/sample": {"node/storage/asset", "node/storage/blob", "node/telemetry/journal", "scheduler", "consensus", "consensus/state", "cmd/internal/version", "node/apitype", "node/code/definition"},
-	"cmd/internal/ics":    {"scheduler/timezones"},
-	"cmd/internal/...":    {"node", "node/api/client", "node/text/suggest", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},
+	// Errors of commands, with hints.
+	"cmd/internal/clierr": {"node/api/client"},
+	// Cancellable sleep and shared timeouts.
+	"cmd/internal/wait": nil,
+	// Writes private JSON files atomically.
+	"cmd/internal/jsonfile": nil,
+	// Parses and formats times, sizes and values.
+	"cmd/internal/human": {"node/api/client", "node/value/render"},
+	// Styled lines, tables and redrawing.
+	"cmd/internal/term": {"node/text/escape"},
+	// Renders a run as a tree.
+	"cmd/internal/runview": {"cmd/internal/human", "cmd/internal/term", "cmd/internal/wait", "node/api/client", "node/value/preview", "node/value/render"},
+	// Writes blobs to files.
+	"cmd/internal/download": {"cmd/internal/clierr", "node/api/client"},
+	// Parses iCalendar files.
+	"cmd/internal/ics": {"scheduler/timezones"},
+	"cmd/internal/...": {"node", "node/api/client", "node/text/suggest", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},
 	// Assembles a node.
 	"node": {"node/...", "scheduler", "consensus", "consensus/...", "pyexec", "pyexec/...", "scheduler/timezones"},
 	// The items of streams, for agents and workers.

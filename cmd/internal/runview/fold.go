@@ -1,4 +1,4 @@
-package main
+package runview
 
 import (
 	"cmp"
@@ -10,13 +10,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
-// foldFrom is how many equal steps under one parent become one line. The page does the same.
-const foldFrom = 4
+// foldThreshold is how many equal steps under one parent become one line. The page does the same.
+const foldThreshold = 4
 
 // children draws what an execution called. Calls of one target are one line if they are many.
 func (t *tree) children(e *client.Execution, depth int) {
@@ -33,7 +35,7 @@ func (t *tree) children(e *client.Execution, depth int) {
 			continue
 		}
 		name := s.Module + "/" + s.Target
-		if len(equal[name]) < foldFrom {
+		if len(equal[name]) < foldThreshold {
 			t.step(c.StepID, depth)
 			continue
 		}
@@ -62,13 +64,13 @@ func (t *tree) hide(id string) {
 
 // fold draws equal steps as one line, with their most frequent failure.
 func (t *tree) fold(name string, steps []*client.Step, depth int) {
-	f := t.countUp(steps)
-	l := line{{plain, strings.Repeat("  ", depth)}, bullets[f.state()], {bold, name}, {plain, timesOf(steps)}}
+	f := t.summarize(steps)
+	l := term.Line{term.Plain(strings.Repeat("  ", depth)), bullets[f.state()], term.Bold(name), term.Plain(callCount(steps))}
 	if !f.from.IsZero() {
-		l = append(l, span{dim, "  " + shortDuration(f.to.Sub(f.from))})
+		l = append(l, term.Dim("  "+human.FormatElapsed(f.to.Sub(f.from))))
 	}
 	if text := f.text(len(steps)); text != "" {
-		l = append(l, span{dim, "  " + text})
+		l = append(l, term.Dim("  "+text))
 	}
 	var worst []*client.Result
 	for _, note := range slices.Sorted(maps.Keys(f.failures)) {
@@ -77,16 +79,16 @@ func (t *tree) fold(name string, steps []*client.Step, depth int) {
 		}
 	}
 	if len(worst) > 0 {
-		l = append(l, span{red, "  " + resultNote(worst[0])})
+		l = append(l, term.Red("  "+ResultNote(worst[0])))
 	}
 	l = append(l, failedItems(f.attempts...)...)
-	if used := usedText(f.attempts...); used != "" {
-		l = append(l, span{dim, "  " + used})
+	if used := UsageText(f.attempts...); used != "" {
+		l = append(l, term.Dim("  "+used))
 	}
 	t.lines = append(t.lines, l)
 	for _, s := range steps {
 		if repaired := latestRepair(s); repaired != "" {
-			t.lines = append(t.lines, line{{plain, fmt.Sprintf("%s  %d %s", strings.Repeat("  ", depth), s.StepNumber, callText(s))}, {yellow, "  " + repaired}})
+			t.lines = append(t.lines, term.Line{term.Plain(fmt.Sprintf("%s  %d %s", strings.Repeat("  ", depth), s.StepNumber, CallText(s))), term.Yellow("  " + repaired)})
 		}
 	}
 	if len(worst) == 0 {
@@ -95,20 +97,20 @@ func (t *tree) fold(name string, steps []*client.Step, depth int) {
 	t.source(worst[0], depth)
 	var calls []string
 	for _, s := range steps {
-		if _, e := s.Latest(); stateOf(e) == "failed" && s.Items == 0 {
-			calls = append(calls, fmt.Sprintf("%d %s", s.StepNumber, callText(s)))
+		if _, e := s.Latest(); State(e) == "failed" && s.Items == 0 {
+			calls = append(calls, fmt.Sprintf("%d %s", s.StepNumber, CallText(s)))
 		}
 	}
 	if rest := len(calls) - namedCalls; rest > 0 {
 		calls = append(calls[:namedCalls], fmt.Sprintf("and %d more", rest))
 	}
 	if len(calls) > 0 {
-		t.lines = append(t.lines, line{{plain, strings.Repeat("  ", depth) + "  "}, {dim, "failed: "}, {plain, strings.Join(calls, ", ")}})
+		t.lines = append(t.lines, term.Line{term.Plain(strings.Repeat("  ", depth) + "  "), term.Dim("failed: "), term.Plain(strings.Join(calls, ", "))})
 	}
 }
 
 // failedItems says how many calls have failed within batches, which are done all the same.
-func failedItems(attempts ...*client.Execution) line {
+func failedItems(attempts ...*client.Execution) term.Line {
 	n := 0
 	for _, e := range attempts {
 		if e != nil {
@@ -118,21 +120,21 @@ func failedItems(attempts ...*client.Execution) line {
 	if n == 0 {
 		return nil
 	}
-	return line{{red, "  " + count(n, "item") + " failed within batches, see the log"}}
+	return term.Line{term.Red("  " + human.Count(n, "item") + " failed within batches, see the log")}
 }
 
 // namedCalls is how many failed calls a line names, and argumentWidth how many characters of an argument it shows.
 const namedCalls, argumentWidth = 5, 40
 
-// callText is the call of a step as its caller might write it, without arguments that were not given.
-func callText(s *client.Step) string {
+// CallText is the call of a step as its caller might write it, without arguments that were not given.
+func CallText(s *client.Step) string {
 	var texts []string
 	for _, v := range s.Arguments {
 		text := "…"
 		if v.Type != "blob" {
 			r := &render.Renderer{References: v.References, Brief: true}
 			if rendered, err := r.Render(v.Data); err == nil {
-				text = preview.Middle(oneLine(rendered), argumentWidth)
+				text = preview.Middle(human.OneLine(rendered), argumentWidth)
 			}
 		}
 		texts = append(texts, text)
@@ -143,8 +145,8 @@ func callText(s *client.Step) string {
 	return s.Target + "(" + strings.Join(texts, ", ") + ")"
 }
 
-// timesOf says how many calls the steps make, and how many steps that takes if some make several.
-func timesOf(steps []*client.Step) string {
+// callCount says how many calls the steps make, and how many steps that takes if some make several.
+func callCount(steps []*client.Step) string {
 	calls := 0
 	for _, s := range steps {
 		if s.Item == nil { // otherwise its batch counts it
@@ -167,20 +169,20 @@ type folded struct {
 	attempts []*client.Execution         // the latest of each
 }
 
-func (t *tree) countUp(steps []*client.Step) folded {
+func (t *tree) summarize(steps []*client.Step) folded {
 	f := folded{states: map[string]int{}, failures: map[string][]*client.Result{}}
 	for _, s := range steps {
 		attempt, e := s.Latest()
-		state := stateOf(e)
+		state := State(e)
 		f.states[state]++
 		f.attempts = append(f.attempts, e)
 		if s.Failed(attempt) != nil {
 			f.retried++
 		}
 		if state == "failed" {
-			f.failures[resultNote(e.Result)] = append(f.failures[resultNote(e.Result)], e.Result)
+			f.failures[ResultNote(e.Result)] = append(f.failures[ResultNote(e.Result)], e.Result)
 		}
-		took, begun := elapsed(e, t.now)
+		took, begun := Elapsed(e, t.now)
 		if !begun {
 			continue
 		}
@@ -232,16 +234,16 @@ func (t *tree) source(r *client.Result, depth int) {
 	if dir := path.Base(path.Dir(f.File)); dir != "." && dir != "/" {
 		file = dir + "/" + file
 	}
-	l := line{{plain, strings.Repeat("  ", depth) + "  "}, {dim, fmt.Sprintf("%s:%d", file, f.Line)}}
+	l := term.Line{term.Plain(strings.Repeat("  ", depth) + "  "), term.Dim(fmt.Sprintf("%s:%d", file, f.Line))}
 	if f.Code != nil && *f.Code != "" {
-		l = append(l, span{plain, "  " + strings.TrimSpace(*f.Code)})
+		l = append(l, term.Plain("  "+strings.TrimSpace(*f.Code)))
 	}
 	t.lines = append(t.lines, l)
 }
 
 // raised tells whether a step failed by itself, and not because a step that it had called failed.
 func (t *tree) raised(e *client.Execution) bool {
-	if stateOf(e) != "failed" || e.Result.Error == nil {
+	if State(e) != "failed" || e.Result.Error == nil {
 		return false
 	}
 	return !slices.ContainsFunc(e.Children, func(c client.Child) bool {
@@ -250,17 +252,17 @@ func (t *tree) raised(e *client.Execution) bool {
 			return false
 		}
 		_, called := s.Latest()
-		return stateOf(called) == "failed"
+		return State(called) == "failed"
 	})
 }
 
-// retriesNote says after how many failed attempts an attempt came, and what the last one failed with; "" for none.
-func retriesNote(s *client.Step, attempt int) string {
+// RetriesNote says after how many failed attempts an attempt came, and what the last one failed with; "" for none.
+func RetriesNote(s *client.Step, attempt int) string {
 	before := s.Failed(attempt)
 	if e := s.Executions[strconv.Itoa(attempt)]; before == nil || e != nil && e.Repair != nil {
 		return ""
 	}
-	last, failed := cmp.Or(resultNote(before), before.Type), 1
+	last, failed := cmp.Or(ResultNote(before), before.Type), 1
 	for n := attempt - 1; n > 1 && s.Failed(n) != nil; n-- {
 		failed++
 	}

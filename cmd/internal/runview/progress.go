@@ -1,4 +1,4 @@
-package main
+package runview
 
 import (
 	"context"
@@ -9,13 +9,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
 const (
 	barWidth = 20
-	// definedEvery is how often the run is read again for the definitions of new metrics.
-	definedEvery = time.Second
+	// definitionsInterval is how often the run is read again for the definitions of new metrics.
+	definitionsInterval = time.Second
 )
 
 // bar is how far something has come.
@@ -24,17 +25,17 @@ type bar struct {
 	value, lo, hi float64
 }
 
-// bars follow what the executions of a run tell of their progress. A nil *bars knows nothing.
-type bars struct {
+// Progress follow what the executions of a run tell of their progress. A nil *bars knows nothing.
+type Progress struct {
 	mu      sync.Mutex // guards the rest
 	latest  map[string]map[string]client.MetricPoint
 	defined map[string]map[string]client.MetricDefinition
 	unknown bool // a point came whose metric is not defined here
 }
 
-// followBars follows until ctx ends; wait returns when it has ended. Without a connection there are no bars, nothing worse.
-func followBars(ctx context.Context, c *client.Client, workspace, run string) (b *bars, wait func()) {
-	b = &bars{latest: map[string]map[string]client.MetricPoint{}, defined: map[string]map[string]client.MetricDefinition{}}
+// FollowProgress follows until ctx ends; join returns when it has ended. Without a connection there are no bars, nothing worse.
+func FollowProgress(ctx context.Context, c *client.Client, workspace, run string) (b *Progress, join func()) {
+	b = &Progress{latest: map[string]map[string]client.MetricPoint{}, defined: map[string]map[string]client.MetricDefinition{}}
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		_ = c.FollowMetrics(ctx, client.MetricQuery{Run: run}, func(points []client.MetricPoint) error {
@@ -43,14 +44,14 @@ func followBars(ctx context.Context, c *client.Client, workspace, run string) (b
 		})
 	})
 	wg.Go(func() {
-		for sleep(ctx, definedEvery/4) == nil {
-			if !b.asks() {
+		for wait.Sleep(ctx, definitionsInterval/4) == nil {
+			if !b.needsDefinitions() {
 				continue
 			}
 			if doc, err := c.Run(ctx, workspace, run); err == nil {
 				b.define(&doc.Value)
 			}
-			if sleep(ctx, definedEvery) != nil {
+			if wait.Sleep(ctx, definitionsInterval) != nil {
 				return
 			}
 		}
@@ -58,7 +59,7 @@ func followBars(ctx context.Context, c *client.Client, workspace, run string) (b
 	return b, wg.Wait
 }
 
-func (b *bars) asks() bool {
+func (b *Progress) needsDefinitions() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	asks := b.unknown
@@ -66,7 +67,7 @@ func (b *bars) asks() bool {
 	return asks
 }
 
-func (b *bars) add(points []client.MetricPoint) {
+func (b *Progress) add(points []client.MetricPoint) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, p := range points {
@@ -84,7 +85,7 @@ func (b *bars) add(points []client.MetricPoint) {
 	}
 }
 
-func (b *bars) define(doc *client.Run) {
+func (b *Progress) define(doc *client.Run) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, s := range doc.Steps {
@@ -94,8 +95,8 @@ func (b *bars) define(doc *client.Run) {
 	}
 }
 
-// of lists the bars of an execution by key: its metrics that are progress and have an end.
-func (b *bars) of(execution string) (out []bar) {
+// bars lists the bars of an execution by key: its metrics that are progress and have an end.
+func (b *Progress) bars(execution string) (out []bar) {
 	if b == nil {
 		return nil
 	}

@@ -1,6 +1,7 @@
-package main
+package runview
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -15,23 +16,23 @@ import (
 func TestTreeShowsProgress(t *testing.T) {
 	t.Parallel()
 	metrics := `"metrics":{"progress":{"progress":true,"upper":8},"epochs":{"progress":true,"lower":10,"upper":20},"loss":{"upper":1},"endless":{"progress":true}}`
-	text := strings.ReplaceAll(fakeRun(fakeStep("R1", 1, "train", "null", "", "")), `"metrics":{}`, metrics)
-	if !strings.Contains(text, "epochs") {
-		t.Fatal("the document has no metrics: ", text)
+	var doc *client.Run
+	if err := json.Unmarshal([]byte(`{"steps":{"R1:1":{"stepNumber":1,"module":"example1.repo","target":"train",
+		"executions":{"1":{"executionId":"R1:1:1","assignedAt":10,"node":"n1",`+metrics+`}}}}}`), &doc); err != nil {
+		t.Fatal(err)
 	}
-	doc := decodeRun(t, text)
-	b := &bars{latest: map[string]map[string]client.MetricPoint{}, defined: map[string]map[string]client.MetricDefinition{}}
+	b := &Progress{latest: map[string]map[string]client.MetricPoint{}, defined: map[string]map[string]client.MetricDefinition{}}
 	point := func(key string, value, at float64) client.MetricPoint {
 		return client.MetricPoint{ExecutionID: "R1:1:1", Key: key, Value: value, At: at}
 	}
 	b.add([]client.MetricPoint{point("progress", 4, 2), point("progress", 3, 1), point("epochs", 25, 1), point("loss", 0.5, 1), point("endless", 5, 1)})
-	if !b.asks() || b.asks() {
+	if !b.needsDefinitions() || b.needsDefinitions() {
 		t.Error("definitions are not asked for once")
 	}
 	b.define(doc)
 	draw := func() (out []string) {
-		for _, l := range treeLines("R1", doc, time.UnixMilli(fakeCreated+2010), b) {
-			out = append(out, l.render(0, false))
+		for _, l := range Tree("R1", doc, time.UnixMilli(2010), b) {
+			out = append(out, l.Render(0, false))
 		}
 		return out
 	}
@@ -41,7 +42,7 @@ func TestTreeShowsProgress(t *testing.T) {
 		t.Error(diff)
 	}
 	b.add([]client.MetricPoint{point("progress", 5, 3)})
-	if b.asks() {
+	if b.needsDefinitions() {
 		t.Error("a metric that is defined is asked for")
 	}
 	doc.Steps["R1:1"].Executions["1"].Result = &client.Result{Type: client.ResultValue}

@@ -1,0 +1,52 @@
+// Package clierr defines the errors that commands return: those with a hint for the user, and those
+// that report a failed operation instead of a wrong command line.
+package clierr
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// OutcomeError says that something was tried and did not work out.
+type OutcomeError struct{ error }
+
+func (e OutcomeError) Unwrap() error { return e.error }
+
+// HintError carries what to do about an error.
+type HintError struct {
+	Err  error
+	Hint string
+}
+
+func (e *HintError) Error() string { return e.Err.Error() }
+
+func (e *HintError) Unwrap() error { return e.Err }
+
+// Message is an error for people: a refusal of a node without its code, which is for programs, and a failed request without its layers.
+func Message(err error) string {
+	text := err.Error()
+	if refused := (*client.Error)(nil); errors.As(err, &refused) && refused.Code != "" && (refused.Message != "" || len(refused.Details) == 0) {
+		text = strings.Replace(text, refused.Error(), cmp.Or(refused.Message, strings.ReplaceAll(refused.Code, "_", " ")), 1)
+	}
+	if request := (*url.Error)(nil); errors.As(err, &request) {
+		reason := request.Err
+		for inner := reason; inner != nil; inner = errors.Unwrap(inner) {
+			reason = inner
+		}
+		if at, parseErr := url.Parse(request.URL); parseErr == nil {
+			text = strings.Replace(text, "request failed: "+request.Error(), fmt.Sprintf("the node at %s cannot be reached: %v", at.Host, reason), 1)
+		}
+	}
+	return text
+}
+
+// WithHint attaches to err a hint that says what to do next.
+func WithHint(err error, hint string) error { return &HintError{err, hint} }
+
+// Failed marks err as the failure of an operation that was attempted, which has exit status 1.
+func Failed(err error) error { return OutcomeError{err} }

@@ -1,0 +1,28 @@
+package human
+
+import (
+	"fmt"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// FormatSchedule is "0 2 * * * Europe/Berlin", or "every 15m".
+func FormatSchedule(s client.Schedule) string {
+	if s.Each != nil {
+		return fmt.Sprintf("each %s, %d values", s.Each.Argument, s.Each.Total)
+	}
+	if s.Cron == nil {
+		return "every " + FormatDuration(*s.Every) + calendarSuffix(s)
+	}
+	return *s.Cron + " " + s.Timezone + calendarSuffix(s)
+}
+
+func calendarSuffix(s client.Schedule) string {
+	switch {
+	case s.Calendar == "":
+		return ""
+	case s.FreeDay == "skip":
+		return ", calendar " + s.Calendar
+	}
+	return ", calendar " + s.Calendar + " (" + s.FreeDay + " free days)"
+}

@@ -1,0 +1,174 @@
+package human
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// A Direction says which of several times is meant: 18:30 is the latest one, or the next one.
+type Direction int
+
+const (
+	Past   Direction = -1
+	Future Direction = 1
+)
+
+// Words for days, and how far they are from today.
+var dayOffsets = map[string]int{"yesterday": -1, "today": 0, "tomorrow": 1}
+
+var (
+	clockPattern     = regexp.MustCompile(`^\d{1,2}:\d\d$`)
+	shortDatePattern = regexp.MustCompile(`^\d\d-\d\d \d\d:\d\d$`) // as narrow tables have it
+)
+
+// minUnixMillis is the least number that stands for milliseconds since 1970, in the year 1973. A smaller one lacks its unit, and as a time it would select everything.
+const minUnixMillis = 100_000_000_000
+
+// dateLayouts are the forms of a whole date.
+var dateLayouts = []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", "2006-01-02T15:04", "2006-01-02T15:04:05", time.DateOnly}
+
+// ParseTime reads every time that a command takes: 2d, 18:30, yesterday, yesterday 18:30, 2026-12-24, and a date with a time. It is on the
+// clock of this machine, unless the text names a zone.
+func ParseTime(text string, now time.Time, d Direction) (time.Time, error) {
+	text = strings.TrimSpace(text)
+	if span, err := ParseDuration(text); err == nil {
+		return now.Add(time.Duration(d) * time.Duration(span) * time.Millisecond), nil
+	}
+	if at, err := time.ParseInLocation("20060102", text, now.Location()); err == nil {
+		return at, nil
+	}
+	if ms, err := strconv.ParseInt(text, 10, 64); err == nil && ms >= minUnixMillis {
+		return time.UnixMilli(ms), nil
+	}
+	for _, layout := range dateLayouts {
+		if at, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
+			return at, nil
+		}
+	}
+	if at, err := time.ParseInLocation("2006-01-02 15:04", now.Format("2006-")+text, now.Location()); err == nil && shortDatePattern.MatchString(text) {
+		if d == Past && at.After(now) {
+			at = at.AddDate(-1, 0, 0)
+		}
+		return at, nil
+	}
+	day, hour, _ := strings.Cut(strings.Replace(text, "dayT", "day ", 1), " ") // yesterdayT18:30 is one word, as in a filter of the page
+	away, named := dayOffsets[strings.ToLower(day)]
+	if !named {
+		hour = text
+	}
+	if at, err := time.Parse("15:04", hour); err == nil && clockPattern.MatchString(hour) || named && hour == "" {
+		moment := func(away int) time.Time {
+			return time.Date(now.Year(), now.Month(), now.Day()+away, at.Hour(), at.Minute(), 0, 0, now.Location())
+		}
+		switch {
+		case named:
+			return moment(away), nil
+		case d == Past && moment(0).After(now):
+			return moment(-1), nil
+		case d == Future && !moment(0).After(now):
+			return moment(1), nil
+		}
+		return moment(0), nil
+	}
+	return time.Time{}, fmt.Errorf("%q is no time: write it like 2d, 36h, 18:30, %s, 2026-12-24 or '2026-12-24 18:30'", text,
+		map[Direction]string{Past: "yesterday, 'yesterday 18:30'", Future: "'tomorrow 18:30'"}[d])
+}
+
+// ParsePast reads when something was: milliseconds since 1970, 0 for no text.
+func ParsePast(text string, now time.Time) (int64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	at, err := ParseTime(text, now, Past)
+	return at.UnixMilli(), err
+}
+
+// ParseFuture reads when something is to be.
+func ParseFuture(text string, now time.Time) (time.Time, error) {
+	at, err := ParseTime(text, now, Future)
+	if err == nil && !at.After(now) {
+		err = fmt.Errorf("%s has passed", text)
+	}
+	return at, err
+}
+
+// ParseDuration reads a span of time as Go writes it, or in days: milliseconds.
+func ParseDuration(text string) (ms int64, err error) {
+	if days, ok := strings.CutSuffix(text, "d"); ok {
+		if n, err := strconv.ParseFloat(days, 64); err == nil && n >= 0 && n < 1e6 {
+			return int64(n * 24 * 60 * 60 * 1000), nil
+		}
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < 0 {
+		return 0, fmt.Errorf("%q is no time: write it like 90d, 36h, 5m or 30s", text)
+	}
+	return d.Milliseconds(), nil
+}
+
+// DurationFlag is a flag that takes a span of time, also in days.
+type DurationFlag time.Duration
+
+func (s *DurationFlag) Set(text string) error {
+	ms, err := ParseDuration(text)
+	*s = DurationFlag(time.Duration(ms) * time.Millisecond)
+	return err
+}
+
+func (s *DurationFlag) String() string { return time.Duration(*s).String() }
+
+func (s *DurationFlag) Type() string { return "duration" }
+
+// SecondsFlag is a flag that takes a number of seconds, or a span of time with its unit.
+type SecondsFlag float64
+
+func (s *SecondsFlag) Set(text string) error {
+	n, err := strconv.ParseFloat(text, 64)
+	if err != nil {
+		var ms int64
+		ms, err = ParseDuration(text)
+		n = float64(ms) / 1000
+	}
+	*s = SecondsFlag(n)
+	return err
+}
+
+func (s *SecondsFlag) String() string { return strconv.FormatFloat(float64(*s), 'g', -1, 64) }
+
+func (s *SecondsFlag) Type() string { return "float64" }
+
+// FormatDuration is a number of milliseconds for people.
+func FormatDuration(ms int64) string {
+	const day = 24 * 60 * 60 * 1000
+	if ms >= 2*day {
+		return strconv.FormatInt(ms/day, 10) + " days"
+	}
+	text := (time.Duration(ms) * time.Millisecond).String()
+	for _, zero := range []string{"m0s", "h0m"} {
+		if strings.HasSuffix(text, zero) {
+			text = strings.TrimSuffix(text, zero[1:])
+		}
+	}
+	return text
+}
+
+// FormatTime is a time on the clock of this machine. ParseTime reads it.
+func FormatTime(ms int64) string { return time.UnixMilli(ms).Format(time.DateTime) }
+
+// FormatElapsed is a measured time for people: 143ms, 3.2s, 2m05s, 1h02m, 3d04h.
+func FormatElapsed(d time.Duration) string {
+	switch d = max(d, 0); {
+	case d < time.Second:
+		return fmt.Sprintf("%dms", d.Milliseconds())
+	case d < time.Minute:
+		return fmt.Sprintf("%.1fs", d.Seconds())
+	case d < time.Hour:
+		return fmt.Sprintf("%dm%02ds", int(d.Minutes()), int(d.Seconds())%60)
+	case d >= 48*time.Hour:
+		return fmt.Sprintf("%dd%02dh", int(d.Hours())/24, int(d.Hours())%24)
+	}
+	return fmt.Sprintf("%dh%02dm", int(d.Hours()), int(d.Minutes())%60)
+}

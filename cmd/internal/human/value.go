@@ -1,0 +1,66 @@
+package human
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"regexp"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/value/render"
+)
+
+// ValueJSON is a recorded value as JSON, in the form that valuesHelp documents; blobs are loaded.
+func ValueJSON(ctx context.Context, c *client.Client, v *client.Value) (string, error) {
+	if v == nil {
+		return "null", nil
+	}
+	r, data, err := NewRenderer(ctx, c, v)
+	if err != nil {
+		return "", err
+	}
+	if len(data) == 0 {
+		return "null", nil
+	}
+	return r.Render(data)
+}
+
+// NewRenderer gives the encoded data of a value, and the renderer for it.
+func NewRenderer(ctx context.Context, c *client.Client, v *client.Value) (r *render.Renderer, data []byte, err error) {
+	load := func(key string) ([]byte, error) {
+		data, err := c.Blob(ctx, key)
+		if err != nil {
+			err = fmt.Errorf("failed to load blob %s: %w", key, err)
+		}
+		return data, err
+	}
+	data = v.Data
+	if v.Type == "blob" {
+		data, err = load(v.Key)
+	}
+	return &render.Renderer{References: v.References, Load: load}, data, err
+}
+
+// OneLine joins the lines on which a long list or object is.
+func OneLine(text string) string {
+	text = afterOpening.ReplaceAllString(text, "$1")
+	text = beforeClosing.ReplaceAllString(text, "$1")
+	return betweenLines.ReplaceAllString(text, " ")
+}
+
+// Line breaks of JSON are always between its parts.
+var (
+	afterOpening  = regexp.MustCompile(`([\[{])\n *`)
+	beforeClosing = regexp.MustCompile(`\n *([\]}])`)
+	betweenLines  = regexp.MustCompile(`\n *`)
+)
+
+// ValueText is a value as it stands within a sentence: a text without quotes, anything else as JSON on one line.
+func ValueText(ctx context.Context, c *client.Client, v *client.Value) (string, error) {
+	text, err := ValueJSON(ctx, c, v)
+	var plain string
+	if err == nil && json.Unmarshal([]byte(text), &plain) == nil && text != "null" {
+		return plain, nil
+	}
+	return OneLine(text), err
+}

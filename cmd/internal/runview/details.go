@@ -1,0 +1,151 @@
+package runview
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/value/render"
+)
+
+// UsageText says what some attempts have used, if that is much: the highest memory of one, and the processor time of all.
+func UsageText(attempts ...*client.Execution) string {
+	var highest client.Usage
+	cpu := 0.0
+	for _, e := range attempts {
+		if e == nil || e.Used == nil {
+			continue
+		}
+		if cpu += e.Used.CPUMs; e.Used.Memory > highest.Memory {
+			highest = *e.Used
+		}
+	}
+	var parts []string
+	if highest.MemoryOf > 0 {
+		text := human.FormatSize(float64(highest.Memory)) + " of " + human.FormatSize(float64(highest.MemoryOf))
+		if !highest.Exact {
+			text = "at least " + text
+		}
+		if len(attempts) > 1 {
+			text += " in the largest"
+		}
+		parts = append(parts, text)
+	}
+	if cpu >= 1000 || len(parts) > 0 {
+		return "used " + strings.Join(append(parts, human.FormatElapsed(time.Duration(cpu)*time.Millisecond)+" of processor"), ", ")
+	}
+	return ""
+}
+
+// OutOfContact says since when nothing was heard, by the clock of this machine.
+func OutOfContact(since int64) string {
+	return "out of contact since " + time.UnixMilli(since).Format("15:04:05")
+}
+
+// latestRepair says what a person has last done to a step, "" for nothing.
+func latestRepair(s *client.Step) string {
+	for attempt, _ := s.Latest(); attempt > 1; attempt-- {
+		if e := s.Executions[strconv.Itoa(attempt)]; e != nil && e.Repair != nil {
+			return RepairText(e)
+		}
+	}
+	return ""
+}
+
+func RepairText(e *client.Execution) string {
+	text := "repaired"
+	switch r := e.Repair; {
+	case r.HandedIn:
+		text = "result handed in"
+	case r.Before != "":
+		text = "arguments changed from " + r.Before
+	case len(r.Arguments) > 0:
+		text = "arguments added"
+	}
+	if e.CreatedBy != nil {
+		text += " by " + cmp.Or(e.CreatedBy.Name, e.CreatedBy.ExternalID)
+	}
+	return strings.TrimSuffix(text+": "+human.OneLine(e.Repair.Note), ": ")
+}
+
+const (
+	// maxDetails is how many streams, and how many checkpoints, are shown below a step.
+	maxDetails = 5
+	// maxCheckpoint is how much is shown of the value of a checkpoint, characters.
+	maxCheckpoint = 60
+)
+
+// errInBlob says that a part of a value is a blob.
+var errInBlob = errors.New("it is in a blob")
+
+// details shows the warnings of a step, the streams that it writes, and the checkpoints that it keeps.
+func (t *tree) details(s *client.Step, depth int) {
+	indent := term.Plain(strings.Repeat("  ", depth))
+	for _, warning := range Warnings(s) {
+		for text := range strings.Lines("warning: " + warning) {
+			t.lines = append(t.lines, term.Line{indent, term.Yellow(strings.TrimRight(text, "\n"))})
+		}
+	}
+	for i, id := range slices.Sorted(maps.Keys(s.Streams)) {
+		if i == maxDetails {
+			t.lines = append(t.lines, term.Line{indent, term.Dim(fmt.Sprintf("and %s more", human.Count(len(s.Streams)-i, "stream")))})
+			break
+		}
+		stream := s.Streams[id]
+		t.lines = append(t.lines, term.Line{indent, term.Dim("stream " + id + " "), term.Plain(human.Count(int(stream.Length), "item") + ", " + streamState(stream.State))})
+	}
+	for i, name := range slices.Sorted(maps.Keys(s.Checkpoints)) {
+		if i == maxDetails {
+			t.lines = append(t.lines, term.Line{indent, term.Dim(fmt.Sprintf("and %s more", human.Count(len(s.Checkpoints)-i, "checkpoint")))})
+			break
+		}
+		t.lines = append(t.lines, term.Line{indent, term.Dim("checkpoint "), term.Plain(render.Quoted(name) + " = " + checkpointText(s.Checkpoints[name]))})
+	}
+}
+
+// Warnings returns the first few different warnings of all attempts.
+func Warnings(s *client.Step) (warnings []string) {
+	latest, _ := s.Latest()
+	for attempt := 1; attempt <= latest; attempt++ {
+		if e := s.Executions[strconv.Itoa(attempt)]; e != nil {
+			for _, text := range e.Warnings {
+				if len(warnings) < maxDetails && !slices.Contains(warnings, text) {
+					warnings = append(warnings, text)
+				}
+			}
+		}
+	}
+	return warnings
+}
+
+func streamState(state string) string {
+	switch state {
+	case "open", "paused":
+		return state
+	}
+	return "ended (" + state + ")"
+}
+
+// checkpointText is the beginning of a value, without asking a node for the rest.
+func checkpointText(v client.Value) string {
+	if v.Type == "blob" {
+		return human.FormatSize(float64(v.Size))
+	}
+	text, err := (&render.Renderer{References: v.References, Load: func(string) ([]byte, error) { return nil, errInBlob }}).Render(v.Data)
+	if err != nil {
+		return "…"
+	}
+	shown := []rune(human.OneLine(text))
+	if len(shown) > maxCheckpoint {
+		return string(shown[:maxCheckpoint]) + "…"
+	}
+	return string(shown)
+}

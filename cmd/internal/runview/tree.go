@@ -1,0 +1,233 @@
+// Package runview renders a run as a tree of steps, with folded calls and progress bars.
+package runview
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sort"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/value/render"
+)
+
+// Tree draws a run: a line per step, children below their parent, and many equal ones as one line. Below the step that raised an error is the
+// line of code that did. progress may be nil.
+func Tree(runID string, doc *client.Run, now time.Time, progress *Progress) []term.Line {
+	t := &tree{runID: runID, doc: doc, now: now, progress: progress, seen: map[string]bool{}}
+	t.step(runID+":1", 0)
+	// Steps that no latest attempt points to (children of an earlier attempt) come behind.
+	for _, id := range SortedSteps(doc) {
+		t.step(id, 1)
+	}
+	return t.lines
+}
+
+// Subtree renders one step of a run and the steps below it.
+func Subtree(runID, stepID string, doc *client.Run, now time.Time) []term.Line {
+	t := &tree{runID: runID, doc: doc, now: now, seen: map[string]bool{}}
+	t.step(stepID, 0)
+	return t.lines
+}
+
+type tree struct {
+	runID    string
+	doc      *client.Run
+	now      time.Time
+	progress *Progress
+	seen     map[string]bool
+	lines    []term.Line
+}
+
+// SortedSteps returns the IDs of the steps of a run, ordered by step number.
+func SortedSteps(doc *client.Run) []string {
+	ids := make([]string, 0, len(doc.Steps))
+	for id := range doc.Steps {
+		ids = append(ids, id)
+	}
+	sort.Slice(ids, func(i, j int) bool { return doc.Steps[ids[i]].StepNumber < doc.Steps[ids[j]].StepNumber })
+	return ids
+}
+
+func (t *tree) step(id string, depth int) {
+	s := t.doc.Steps[id]
+	if s == nil || t.seen[id] {
+		return
+	}
+	t.seen[id] = true
+	t.lines = append(t.lines, t.stepLine(s, depth))
+	if _, e := s.Latest(); e != nil {
+		if t.raised(e) {
+			t.source(e.Result, depth)
+		}
+		for _, asset := range slices.Sorted(maps.Keys(e.Assets)) {
+			t.lines = append(t.lines, assetLine(asset, e.Assets[asset], depth+1))
+		}
+		t.details(s, depth+1)
+		t.children(e, depth+1)
+	}
+}
+
+// assetLine names an asset that an execution has made.
+func assetLine(id string, a client.AssetSummary, depth int) term.Line {
+	title := "(untitled)"
+	if a.Name != nil && *a.Name != "" {
+		title = render.Quoted(*a.Name)
+	}
+	return term.Line{term.Plain(strings.Repeat("  ", depth)), term.Dim("asset " + id + " "),
+		term.Plain(fmt.Sprintf("%s (%s, %s)", title, human.Count(a.TotalCount, "file"), human.FormatSize(float64(a.TotalSize))))}
+}
+
+// bullets are those of the states.
+var bullets = map[string]term.Span{
+	"queued": term.Dim("○ "), "followed": term.Dim("○ "), "running": term.Cyan("◐ "), "done": term.Green("● "), "failed": term.Red("✗ "),
+}
+
+// State is queued, running, done, followed (by another attempt: suspended or recurred) or failed.
+func State(e *client.Execution) string {
+	switch {
+	case e == nil || e.Result == nil && e.AssignedAt == nil:
+		return "queued"
+	case e.Result == nil || e.Result.Open():
+		return "running"
+	case e.Result.Successor != nil:
+		return "followed"
+	case e.Result.OK():
+		return "done"
+	}
+	return "failed"
+}
+
+func (t *tree) stepLine(s *client.Step, depth int) term.Line {
+	attempt, e := s.Latest()
+	l := term.Line{term.Plain(strings.Repeat("  ", depth)), bullets[State(e)],
+		term.Dim(fmt.Sprintf("%d:%d ", s.StepNumber, attempt)), term.Bold(s.Module + "/" + s.Target)}
+	if s.Items > 0 {
+		l = append(l, term.Plain(callCount([]*client.Step{s})))
+	} else if len(s.Arguments) > 0 {
+		l = append(l, term.Plain(strings.TrimPrefix(CallText(s), s.Target)))
+	}
+	if s.StepNumber == 1 {
+		l = append(l, term.Dim(" ["+t.runID+"]"))
+	}
+	l = append(l, t.facts(e, s.Suspended(attempt))...)
+	if before := RetriesNote(s, attempt); before != "" {
+		l = append(l, term.Dim("  "+before))
+	}
+	l = append(l, failedItems(e)...)
+	if repaired := latestRepair(s); repaired != "" {
+		l = append(l, term.Yellow("  "+repaired))
+	}
+	if used := UsageText(e); used != "" {
+		l = append(l, term.Dim("  "+used))
+	}
+	return l
+}
+
+// facts are where a step ran, how long, and what became of it. suspended: it follows an attempt that was.
+func (t *tree) facts(e *client.Execution, suspended bool) term.Line {
+	var l term.Line
+	if e != nil && e.Node != nil {
+		l = append(l, term.Cyan("  "+*e.Node))
+	}
+	if d, ok := Elapsed(e, t.now); ok {
+		l = append(l, term.Dim("  "+human.FormatElapsed(d)))
+	}
+	note := Annotation(e, t.now)
+	if suspended && note == "Queued" {
+		note = "suspended"
+	}
+	if note != "" {
+		style := term.StyleYellow
+		if State(e) == "failed" {
+			style = term.StyleRed
+		}
+		l = append(l, term.Span{Style: style, Text: "  " + note})
+	}
+	if e != nil && e.Result == nil {
+		for _, b := range t.progress.bars(e.ExecutionID) {
+			l = append(l, term.Cyan("  "+b.text()))
+		}
+	}
+	return l
+}
+
+// Elapsed is the time since the execution was given to a node.
+func Elapsed(e *client.Execution, now time.Time) (time.Duration, bool) {
+	if e == nil || e.AssignedAt == nil {
+		return 0, false
+	}
+	end := now
+	if e.CompletedAt != nil {
+		end = time.UnixMilli(*e.CompletedAt)
+	}
+	return max(end.Sub(time.UnixMilli(*e.AssignedAt)), 0), true
+}
+
+// Annotation is the state of an execution in words; none for one that returned.
+func Annotation(e *client.Execution, now time.Time) string {
+	switch {
+	case e != nil && e.Result == nil && e.AssignedAt == nil && e.ExecuteAfter != nil && *e.ExecuteAfter > now.UnixMilli():
+		return "Due in " + human.FormatElapsed(time.UnixMilli(*e.ExecuteAfter).Sub(now))
+	case Stuck(e, now):
+		return "Queued: " + e.Reason
+	case e == nil || e.Result == nil && e.AssignedAt == nil:
+		return "Queued"
+	case e.Result == nil && e.SilentSince != nil:
+		return OutOfContact(*e.SilentSince)
+	case e.Asks():
+		return "Waits for an answer"
+	case e.Result == nil:
+		return "Running..."
+	}
+	return ResultNote(e.Result)
+}
+
+// Stuck says whether an execution, or the one that it waits for, has been queued for a while and no node can take it.
+func Stuck(e *client.Execution, now time.Time) bool {
+	if e == nil || e.Reason == "" {
+		return false
+	}
+	since := e.CreatedAt
+	if e.ExecuteAfter != nil {
+		since = max(since, *e.ExecuteAfter)
+	}
+	return now.Sub(time.UnixMilli(since)) >= StuckAfter
+}
+
+// ResultNote describes a result in a few words. It returns "" for a value.
+func ResultNote(r *client.Result) string {
+	switch r.Type {
+	case client.ResultValue:
+		return ""
+	case client.ResultError:
+		if r.Error == nil {
+			return "error"
+		}
+		line, _, _ := strings.Cut(r.Error.Text(), "\n")
+		return line
+	case client.ResultCached:
+		return "(cached)"
+	case client.ResultCancelled:
+		return "(cancelled)"
+	case client.ResultAbandoned:
+		return "(abandoned)"
+	case client.ResultSpawned:
+		if r.Execution == nil {
+			return "spawned"
+		}
+		run, _, _ := strings.Cut(r.Execution.ExecutionID, ":")
+		if r.Result == nil {
+			return "[" + run + "] Running..."
+		}
+		return strings.TrimSpace("[" + run + "] " + ResultNote(r.Result))
+	}
+	return r.Type
+}
+
+// StuckAfter is how long a step is queued before it is said that no node can take it: one may be just starting.
+const StuckAfter = 3 * time.Second

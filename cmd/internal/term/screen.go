@@ -1,0 +1,168 @@
+// Package term renders styled lines and tables for a terminal, and redraws them in place.
+package term
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/text/escape"
+)
+
+// Styles of a span, as the numbers of ANSI's SGR.
+const (
+	StylePlain  = ""
+	StyleBold   = "1"
+	StyleDim    = "2"
+	StyleRed    = "31"
+	StyleGreen  = "32"
+	StyleYellow = "33"
+	StyleCyan   = "36"
+)
+
+// Span is a piece of a line in one style.
+type Span struct{ Style, Text string }
+
+// Plain returns a span without a style.
+func Plain(text string) Span { return Span{StylePlain, text} }
+
+// Bold returns a span of bold text.
+func Bold(text string) Span { return Span{StyleBold, text} }
+
+// Dim returns a span of dim text.
+func Dim(text string) Span { return Span{StyleDim, text} }
+
+// Red returns a span of red text.
+func Red(text string) Span { return Span{StyleRed, text} }
+
+// Green returns a span of green text.
+func Green(text string) Span { return Span{StyleGreen, text} }
+
+// Yellow returns a span of yellow text.
+func Yellow(text string) Span { return Span{StyleYellow, text} }
+
+// Cyan returns a span of cyan text.
+func Cyan(text string) Span { return Span{StyleCyan, text} }
+
+// Line is a row of text without its end.
+type Line []Span
+
+// Render writes the line at most width runes wide (0 = whole).
+func (l Line) Render(width int, colour bool) string {
+	var b strings.Builder
+	left := width
+	for _, s := range l {
+		text := escape.Text(strings.ReplaceAll(s.Text, "\n", " "))
+		if width > 0 {
+			runes := []rune(text)
+			if len(runes) > left {
+				text = string(runes[:max(left-1, 0)]) + "…"
+				if left <= 0 {
+					text = ""
+				}
+			}
+			left -= min(len(runes), max(left, 0))
+		}
+		if text == "" {
+			continue
+		}
+		if colour && s.Style != StylePlain {
+			text = "\x1b[" + s.Style + "m" + text + "\x1b[0m"
+		}
+		b.WriteString(text)
+	}
+	return b.String()
+}
+
+// wrap breaks a line at spaces, so that each part fits a width. Later parts stand below the first one, a little to the right.
+func (l Line) wrap(width int) (rows []Line) {
+	var row Line
+	at, indent := 0, -1
+	for _, s := range l {
+		for _, word := range strings.SplitAfter(escape.Text(strings.ReplaceAll(s.Text, "\n", " ")), " ") {
+			room := Width(strings.TrimSpace(word))
+			if indent < 0 && room > 0 {
+				indent = min(at+4, width/2)
+			}
+			if at > indent && indent >= 0 && at+room > width {
+				row[len(row)-1].Text = strings.TrimRight(row[len(row)-1].Text, " ")
+				rows, row, at = append(rows, row), Line{Plain(strings.Repeat(" ", indent))}, indent
+			}
+			row = append(row, Span{s.Style, word})
+			at += Width(word)
+		}
+	}
+	return append(rows, row)
+}
+
+// Wrap breaks the lines that are too wide.
+func Wrap(lines []Line, width int) (all []Line) {
+	for _, l := range lines {
+		if Width(l.Render(0, false)) <= width {
+			all = append(all, l)
+		} else {
+			all = append(all, l.wrap(width)...)
+		}
+	}
+	return all
+}
+
+// Screen redraws a block of lines in place on a terminal.
+type Screen struct {
+	Out   io.Writer
+	Size  func() (width, height int)
+	Plain bool // without colours and other styles
+	drawn int  // lines on the terminal now
+}
+
+// Draw replaces what was drawn before, cut to the terminal's size.
+func (s *Screen) Draw(lines []Line) {
+	width, height := s.Size()
+	var b strings.Builder
+	s.clear(&b)
+	shown := lines
+	if limit := max(height-1, 1); len(lines) > limit {
+		shown = append(append([]Line{}, lines[:limit-1]...), Line{Dim(fmt.Sprintf("… %d more", len(lines)-limit+1))})
+	}
+	for _, l := range shown {
+		b.WriteString(l.Render(width-1, !s.Plain) + "\n")
+	}
+	s.drawn = len(shown)
+	_, _ = io.WriteString(s.Out, b.String())
+}
+
+// Finish replaces what was drawn by all lines in full.
+func (s *Screen) Finish(lines []Line) {
+	var b strings.Builder
+	s.clear(&b)
+	for _, l := range lines {
+		b.WriteString(l.Render(0, !s.Plain) + "\n")
+	}
+	_, _ = io.WriteString(s.Out, b.String())
+}
+
+// Print writes lines in full above what is drawn next.
+func (s *Screen) Print(lines []Line) {
+	if len(lines) > 0 {
+		s.Finish(lines)
+	}
+}
+
+// Prompt asks for a line below what was drawn.
+func (s *Screen) Prompt(text string) { _, _ = io.WriteString(s.Out, escape.Text(text)) }
+
+// Keep leaves what was drawn, and a prompt below it, on the terminal. A person who answered it has ended its line.
+func (s *Screen) Keep(answered bool) {
+	if !answered {
+		_, _ = io.WriteString(s.Out, "\n")
+	}
+	s.drawn = 0
+}
+
+func (s *Screen) clear(b *strings.Builder) {
+	if s.drawn > 0 {
+		fmt.Fprintf(b, "\x1b[%dA", s.drawn)
+	}
+	b.WriteString("\r\x1b[J")
+	s.drawn = 0
+}

@@ -1,0 +1,47 @@
+package term
+
+import (
+	"strings"
+	"unicode"
+
+	"golang.org/x/text/width"
+)
+
+// Width is how many columns of a terminal a text takes.
+func Width(text string) (n int) {
+	for _, r := range text {
+		n += runeWidth(r)
+	}
+	return n
+}
+
+func runeWidth(r rune) int {
+	if r < 0x300 {
+		return 1
+	}
+	if unicode.In(r, unicode.Mn, unicode.Me) {
+		return 0
+	}
+	if kind := width.LookupRune(r).Kind(); kind == width.EastAsianWide || kind == width.EastAsianFullwidth {
+		return 2
+	}
+	return 1
+}
+
+// Truncate is the beginning of a text, as far as there is room for it.
+func Truncate(text string, room int) string {
+	if Width(text) <= room {
+		return text
+	}
+	for i, r := range text {
+		if room -= runeWidth(r); room < 1 {
+			return text[:i] + "…"
+		}
+	}
+	return text
+}
+
+// Pad appends spaces to text until it has the given width.
+func Pad(text string, width int) string {
+	return text + strings.Repeat(" ", max(width-Width(text), 0))
+}
