@@ -104,8 +104,9 @@ const bareBody = "body()"
 // bareScript forks and reaps for half a second, as many at a time as it is told.
 const bareScript = `
 import gc, os, sys, time
-import coflux._execute, coflux._rehearsal
-from coflux import _channel, _execute, _json, _rehearsal
+import coflux._runtime._execute, coflux._runtime._warmup
+from coflux import _channel, _json
+from coflux._runtime import _execute, _warmup
 
 def body():
     to_read, to_write = os.pipe(), os.pipe()
@@ -114,12 +115,12 @@ def body():
     os.read(to_write[0], 65536)
 
 line = _json.dumps({"method": "execute", "params": {
-    "execution_id": "R:0:0", "module": _rehearsal.__name__, "target": "nothing", "arguments": [], "working_dir": ".", "values_dir": "/",
+    "execution_id": "R:0:0", "module": _warmup.__name__, "target": "nothing", "arguments": [], "working_dir": ".", "values_dir": "/",
 }}) + b"\n"
 text, at_once = sys.argv[1], int(sys.argv[2])  # executions have a sys.argv of their own
 work = compile(text, "work", "exec")
 if text != "pass":
-    _rehearsal.rehearse()
+    _warmup.rehearse()
 gc.collect()
 gc.freeze()
 begin, used, n, running = time.monotonic(), os.times(), 0, 0

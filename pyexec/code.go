@@ -8,7 +8,7 @@ import (
 
 // codeStore knows which code each module's executions use. Everything in it is guarded by the pool's mu.
 //
-// The SDK writes the code of a module into a directory, the snapshot, while a throw-away process imports it (sdk/coflux/_snapshot.py). Only if the
+// The SDK writes the code of a module into a directory, the snapshot, while a throw-away process imports it (sdk/coflux/_code/_snapshot.py). Only if the
 // import succeeds does the snapshot serve. Executions import from it, so they see no broken, half-saved or deleted files, and keep their code to the
 // end. A snapshot is removed when newer code has replaced it and its last execution has ended. It holds the imported modules, those beside them in
 // their packages, and those that import statements in functions name.

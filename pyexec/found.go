@@ -135,7 +135,7 @@ func (f *found) sum() string {
 // files is the digest for Module.Files, "" if it is not known.
 func (f *found) files() string {
 	var index struct {
-		Modules map[string][]json.RawMessage `json:"modules"` // see _snapshot.py
+		Modules map[string][]json.RawMessage `json:"modules"` // see _code/_snapshot.py
 	}
 	raw, err := os.ReadFile(filepath.Join(f.snapshot, "index.json"))
 	if f.snapshot == "" || err != nil || json.Unmarshal(raw, &index) != nil {

@@ -64,7 +64,7 @@ type SubmitRequest struct {
 	Turn
 }
 
-// Turn places a call or prompt in the checkpointed loops of a durable step (sdk/coflux/_turns.py).
+// Turn places a call or prompt in the checkpointed loops of a durable step (sdk/coflux/_durable/_iterations.py).
 type Turn struct {
 	// Site is where it is written.
 	Site string `json:"site"`

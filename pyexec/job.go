@@ -35,7 +35,7 @@ type Job struct {
 	Streams json.RawMessage
 }
 
-// History is what an execution of a durable run replays (sdk/coflux/_history.py).
+// History is what an execution of a durable run replays (sdk/coflux/_durable/_history.py).
 type History struct {
 	Observations json.RawMessage `json:"observations,omitempty"`
 	NextID       int64           `json:"next_id"`

@@ -18,7 +18,7 @@ type importedFile struct {
 // readSources lists the files in the snapshot.
 func (f *found) readSources() (all []importedFile) {
 	var index struct {
-		Modules map[string][]json.RawMessage `json:"modules"` // see _snapshot.py
+		Modules map[string][]json.RawMessage `json:"modules"` // see _code/_snapshot.py
 	}
 	raw, err := os.ReadFile(filepath.Join(f.snapshot, "index.json"))
 	if f.snapshot == "" || err != nil || json.Unmarshal(raw, &index) != nil {

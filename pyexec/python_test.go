@@ -89,7 +89,7 @@ func TestDamagedPackage(t *testing.T) {
 		return py
 	}
 	find()
-	for _, pattern := range []string{"*.py", "__pycache__/*", "__pycache__/_execute*"} {
+	for _, pattern := range []string{"*.py", "*/*.py", "__pycache__/*", "_runtime/__pycache__/_execute*"} {
 		files, err := filepath.Glob(filepath.Join(scratch, "sdk-*", "coflux", pattern))
 		if err != nil || len(files) == 0 {
 			t.Fatalf("%s: %v %v", pattern, files, err)
@@ -105,7 +105,7 @@ func TestDamagedPackage(t *testing.T) {
 			}
 		}
 		py := find()
-		cmd := exec.Command(py.argv[0], "-W", "error", "-c", "import coflux, coflux._execute, coflux._discover, coflux._fork, coflux._assets")
+		cmd := exec.Command(py.argv[0], "-W", "error", "-c", "import coflux, coflux._runtime._execute, coflux._runtime._discover, coflux._runtime._fork_server, coflux._assets")
 		cmd.Env = append(os.Environ(), py.env...)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%s: %v %s", pattern, err, out)

@@ -5,9 +5,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
-	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 
 	"github.com/coflux-mesh/coflux/pyexec/confine"
@@ -68,7 +69,23 @@ func runCompile(own area, dir string, p interpreter.Probe) (suffix string, err e
 	if made == "" {
 		return suffix, nil
 	}
-	return suffix, takeCompiled(own.user, filepath.Join(made, source), filepath.Join(source, "__pycache__"), suffix)
+	for _, pkg := range sdkPackages() {
+		if err := takeCompiled(own.user, filepath.Join(made, dir, pkg), filepath.Join(dir, pkg, "__pycache__"), suffix); err != nil {
+			return "", err
+		}
+	}
+	return suffix, nil
+}
+
+// sdkPackages returns the directories of the embedded package and its subpackages.
+func sdkPackages() []string {
+	var dirs []string
+	for _, name := range sdk.Names() {
+		if path.Base(name) == "__init__.py" {
+			dirs = append(dirs, filepath.FromSlash(path.Dir(name)))
+		}
+	}
+	return dirs
 }
 
 // takeCompiled copies the files that the user has compiled, so that they become this program's.
@@ -95,7 +112,11 @@ func takeCompiled(u *confine.User, from, to, suffix string) error {
 
 // sumCompiled is a digest of the compiled files of one version.
 func sumCompiled(dir, suffix string) string {
-	files, _ := filepath.Glob(filepath.Join(dir, "coflux", "__pycache__", "*"+suffix)) // the pattern is valid
+	var files []string
+	for _, pkg := range sdkPackages() {
+		found, _ := filepath.Glob(filepath.Join(dir, pkg, "__pycache__", "*"+suffix)) // the pattern is valid
+		files = append(files, found...)
+	}
 	sum := sha256.New()
 	for _, file := range files {
 		b, err := os.ReadFile(file)
@@ -110,13 +131,9 @@ func sumCompiled(dir, suffix string) string {
 // unpackSDK puts the embedded package into the scratch directory, under a name made of its content, and returns the
 // directory for the search path. Files that are there already are compared, because a power cut may have damaged them.
 func unpackSDK(scratch string) (string, error) {
-	files, err := fs.Glob(sdk.Files, "coflux/*")
-	if err != nil {
-		return "", fmt.Errorf("list the embedded package: %w", err)
-	}
 	sum := sha256.New()
 	content := map[string][]byte{}
-	for _, name := range files {
+	for _, name := range sdk.Names() {
 		b, err := sdk.Files.ReadFile(name)
 		if err != nil {
 			return "", fmt.Errorf("read the embedded package: %w", err)
@@ -125,7 +142,10 @@ func unpackSDK(scratch string) (string, error) {
 		fmt.Fprintf(sum, "%s %d\n%s", name, len(b), b)
 	}
 	dir := filepath.Join(scratch, "sdk-"+hex.EncodeToString(sum.Sum(nil))[:16])
-	err = os.MkdirAll(filepath.Join(dir, "coflux"), 0o755) // it is no secret, and another user may have to read it
+	var err error
+	for _, pkg := range sdkPackages() {
+		err = errors.Join(err, os.MkdirAll(filepath.Join(dir, pkg), 0o755)) // another user may have to read it
+	}
 	for name, b := range content {
 		file := filepath.Join(dir, filepath.FromSlash(name))
 		if there, rerr := os.ReadFile(file); err == nil && (rerr != nil || !bytes.Equal(there, b)) {

@@ -26,7 +26,7 @@ type Usage struct {
 	Starved bool
 }
 
-// ownFigures are what a process of our SDK says of itself with a result, see sdk/coflux/_usage.py.
+// ownFigures are what a process of our SDK says of itself with a result, see sdk/coflux/_runtime/_usage.py.
 type ownFigures struct {
 	Used [4]int64 `json:"used"`
 }

@@ -74,7 +74,7 @@ func (i *batchItem) row() *state.Item {
 	return &state.Item{Batch: i.batch.Step, Index: i.Index}
 }
 
-// timeoutSetting matches the timeout in a batch's second argument, see _mapping.py.
+// timeoutSetting matches the timeout in a batch's second argument, see _parallel/_map.py.
 var timeoutSetting = regexp.MustCompile(`, ?"timeout", ?[0-9.e+-]+`)
 
 // formerKey returns the memo key that a call of a durable map had before the task's retries or
@@ -142,7 +142,7 @@ func (d *decision) recordFailure(i *batchItem, e *state.Execution) {
 
 // keepOutOfBatches tells the next attempts of a caller that does not find its batches again to
 // call a repaired item on its own, because only such a call finds the repaired step. The indexes
-// are in a checkpoint, which pyexec/sdk/coflux/_items.py reads.
+// are in a checkpoint, which pyexec/sdk/coflux/_parallel/_failed_items.py reads.
 func (d *decision) keepOutOfBatches(s *state.Step) {
 	if s.Item == nil || !wasRepaired(s) {
 		return

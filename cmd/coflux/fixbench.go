@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/jsonfile"
 )
 
-// What is in the folder of 'coflux fix'. The package coflux reads it in _bench.py.
+// What is in the folder of 'coflux fix'. The package coflux reads it in _runtime/_fix.py.
 const (
 	debugScript = "debug.py"
 	benchCode   = "code"

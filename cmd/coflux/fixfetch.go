@@ -38,7 +38,7 @@ folder = os.path.dirname(os.path.abspath(__file__))
 sys.path[0] = os.path.join(folder, ".coflux", "sdk")
 
 if __name__ == "__main__":
-    from coflux._bench import main
+    from coflux._runtime._fix import main
 
     main(folder, debugger="--pdb" in sys.argv)
 `

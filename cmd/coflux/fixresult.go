@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// localResult is the last successful run of a step on this machine, as _bench.py writes it.
+// localResult is the last successful run of a step on this machine, as _runtime/_fix.py writes it.
 type localResult struct {
 	// Value is the result, for RepairRequest.ResultValue. Its blobs are in the folder.
 	Value string

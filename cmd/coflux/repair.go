@@ -355,7 +355,7 @@ func batchBehind(doc *client.Run, s *client.Step) *client.Step {
 
 // firstIndex returns the position of a batch's first item in its map.
 func firstIndex(batch *client.Step) int {
-	var settings struct{ Items []any } // keys and values in turn, see _mapping.py
+	var settings struct{ Items []any } // keys and values in turn, see _parallel/_map.py
 	if len(batch.Arguments) < 2 || json.Unmarshal(batch.Arguments[1].Data, &settings) != nil {
 		return 0
 	}

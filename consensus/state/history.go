@@ -70,7 +70,7 @@ const (
 	// ObservedSkip: the observation with the ID Value will not be made again.
 	ObservedSkip ObservationKind = "skip"
 	// ObservedTurn precedes the done and skip records of a turn that may be the last of its loop.
-	// ObservedUndo takes those back, and ObservedRedo restores them (sdk/coflux/_last_turn.py).
+	// ObservedUndo takes those back, and ObservedRedo restores them (sdk/coflux/_durable/_last_iteration.py).
 	ObservedTurn ObservationKind = "turn"
 	ObservedUndo ObservationKind = "undo"
 	ObservedRedo ObservationKind = "redo"

@@ -18,7 +18,7 @@ import (
 const keptLines, longestLine = 60, 500
 
 // functionLook is the Caller of a function with @trigger. Its process says what it has found as calls of the workflow, and its state as checkpoints
-// (sdk/coflux/_looks.py). Nothing of that leaves the agent before the function has returned.
+// (sdk/coflux/_runtime/_poll.py). Nothing of that leaves the agent before the function has returned.
 type functionLook struct {
 	*look
 	failure error // only effects touches it

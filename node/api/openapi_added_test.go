@@ -17,7 +17,7 @@ import (
 const (
 	// knownFieldsFile records the request fields of each route, so that a new one is noticed.
 	knownFieldsFile = "testdata/request-fields.txt"
-	pythonTableFile = "../../pyexec/sdk/coflux/_added_fields.py"
+	pythonTableFile = "../../pyexec/sdk/coflux/_client/_added_fields.py"
 )
 
 // TestOpenAPIAddedFields fails if a field is added to an existing route without a row in

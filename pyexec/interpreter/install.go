@@ -83,15 +83,14 @@ func Install(python string) (Installed, error) {
 
 // isEmbedded tells whether a directory has the files of the embedded package. Versions do not say that: several builds may have the same one.
 func isEmbedded(dir string) bool {
-	names, err := sdk.Files.ReadDir("coflux")
-	for _, name := range names {
-		ours, ourErr := sdk.Files.ReadFile("coflux/" + name.Name())
-		theirs, theirErr := os.ReadFile(filepath.Join(dir, name.Name()))
+	for _, name := range sdk.Names() {
+		ours, ourErr := sdk.Files.ReadFile(name)
+		theirs, theirErr := os.ReadFile(filepath.Join(dir, strings.TrimPrefix(name, "coflux/")))
 		if ourErr != nil || theirErr != nil || !bytes.Equal(ours, theirs) {
 			return false
 		}
 	}
-	return err == nil
+	return true
 }
 
 // installInto replaces what an earlier installation wrote. The package appears in one step, after the notes by which installers find it.
@@ -107,17 +106,13 @@ func installInto(site, version string) error {
 	if err := os.CopyFS(tmp, sdk.Files); err != nil {
 		return err
 	}
-	names, err := filepath.Glob(filepath.Join(tmp, "coflux", "*"))
-	if err != nil {
-		return err
-	}
 	notes := "coflux-" + version + ".dist-info"
 	var record strings.Builder
-	for _, name := range names {
-		if err := os.Chmod(name, 0o644); err != nil {
+	for _, name := range sdk.Names() {
+		if err := os.Chmod(filepath.Join(tmp, name), 0o644); err != nil {
 			return err
 		}
-		fmt.Fprintf(&record, "coflux/%s,,\n", filepath.Base(name))
+		fmt.Fprintf(&record, "%s,,\n", name)
 	}
 	for _, name := range []string{"METADATA", "INSTALLER", "RECORD"} {
 		fmt.Fprintf(&record, "%s/%s,,\n", notes, name)

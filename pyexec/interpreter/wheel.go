@@ -84,12 +84,8 @@ func repairWheel(notes string) error {
 	if err != nil {
 		return errOtherWheel
 	}
-	names, err := fs.Glob(sdk.Files, "coflux/*")
-	if err != nil {
-		return err
-	}
 	files := map[string][]byte{}
-	for _, name := range names {
+	for _, name := range sdk.Names() {
 		if files[name], err = sdk.Files.ReadFile(name); err != nil {
 			return err
 		}
@@ -99,11 +95,11 @@ func repairWheel(notes string) error {
 		}
 	}
 	site := filepath.Dir(notes)
-	if err := os.MkdirAll(filepath.Join(site, "coflux"), 0o755); err != nil {
-		return err
-	}
 	for name, data := range files {
 		file := filepath.Join(site, name)
+		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+			return err
+		}
 		_ = os.Remove(file) // it may be a link into the cache of uv
 		if err := os.WriteFile(file, data, 0o644); err != nil {
 			return err

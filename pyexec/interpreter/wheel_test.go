@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -40,8 +39,7 @@ func TestCollision(t *testing.T) {
 	expect("the other package alone", "")
 
 	var record strings.Builder
-	names, _ := fs.Glob(sdk.Files, "coflux/*")
-	for _, name := range names {
+	for _, name := range sdk.Names() {
 		data, _ := sdk.Files.ReadFile(name)
 		sum := sha256.Sum256(data)
 		fmt.Fprintf(&record, "%s,sha256=%s,%d\n", name, base64.RawURLEncoding.EncodeToString(sum[:]), len(data))

@@ -1,9 +1,24 @@
-// Package sdk holds the Python package coflux, so that a node needs nothing installed.
+// Package sdk embeds the Python package coflux, so that a node needs nothing installed.
 package sdk
 
-import "embed"
+import (
+	"embed"
+	"io/fs"
+)
 
-// Files is the tree coflux/*.py, coflux/py.typed.
+// Files is the directory coflux with its subpackages.
 //
-//go:embed coflux/*.py coflux/py.typed
+//go:embed coflux/*.py coflux/*/*.py coflux/py.typed
 var Files embed.FS
+
+// Names returns the slash-separated paths of all files in Files, in lexical order.
+func Names() []string {
+	var names []string
+	_ = fs.WalkDir(Files, ".", func(name string, d fs.DirEntry, err error) error { // an embed.FS cannot fail
+		if err == nil && !d.IsDir() {
+			names = append(names, name)
+		}
+		return err
+	})
+	return names
+}

@@ -21,7 +21,7 @@ const lastWords = 2 << 10
 // forkServerIDs is above the ids of all executors.
 const forkServerIDs = uint64(1) << 62
 
-// forkServer is a process of our SDK that has imported modules and makes executors out of itself (sdk/coflux/_fork.py). These become children of
+// forkServer is a process of our SDK that has imported modules and makes executors out of itself (sdk/coflux/_runtime/_fork_server.py). These become children of
 // the supervisor, so all that holds for started executors holds for forked ones, and the end of a fork server costs no execution. The server's mu
 // guards pending and dead.
 type forkServer struct {

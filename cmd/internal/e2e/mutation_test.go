@@ -48,12 +48,12 @@ var mutations = []struct {
 	construct string
 	bug       mutation.Bug
 }{
-	{"select", mutation.Bug{"the winner is not recorded", "", sdkDir + "_history.py", `self.add("winner", keys[winner][1])`, "pass"}},
-	{"poll", mutation.Bug{"an empty poll is not recorded", "", sdkDir + "_history.py", `self.add("empty", key[1], 1)`, "pass"}},
-	{"as_completed", mutation.Bug{"the order of results is not recorded", "", sdkDir + "_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'result':\n"}},
-	{"wait_for", mutation.Bug{"a timer is not recorded", "", sdkDir + "_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'timer':\n"}},
+	{"select", mutation.Bug{"the winner is not recorded", "", sdkDir + "_durable/_history.py", `self.add("winner", keys[winner][1])`, "pass"}},
+	{"poll", mutation.Bug{"an empty poll is not recorded", "", sdkDir + "_durable/_history.py", `self.add("empty", key[1], 1)`, "pass"}},
+	{"as_completed", mutation.Bug{"the order of results is not recorded", "", sdkDir + "_durable/_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'result':\n"}},
+	{"wait_for", mutation.Bug{"a timer is not recorded", "", sdkDir + "_durable/_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'timer':\n"}},
 	{"caught error", mutation.Bug{"a failure does not stand", "", "scheduler/replay.go", "next.ReplaysFrom = cmp.Or(e.ReplaysFrom, e.Attempt)", "next.ReplaysFrom = 0 * cmp.Or(e.ReplaysFrom, e.Attempt)"}},
-	{"now", mutation.Bug{"the time is not replayed", "", sdkDir + "_history.py", `self._replay("now", "") or `, ""}},
-	{"sleep", mutation.Bug{"a sleep starts again", "", sdkDir + "_history.py", `if found := self._replay("sleep", key):`, "if found := None:"}},
-	{"checkpointed while", mutation.Bug{"a checkpoint completes no turn", "", sdkDir + "_turns.py", "events, self._expiring = self._expiring + self._take(frame, block, indexed), []", "events = []"}},
+	{"now", mutation.Bug{"the time is not replayed", "", sdkDir + "_durable/_history.py", `self._replay("now", "") or `, ""}},
+	{"sleep", mutation.Bug{"a sleep starts again", "", sdkDir + "_durable/_history.py", `if found := self._replay("sleep", key):`, "if found := None:"}},
+	{"checkpointed while", mutation.Bug{"a checkpoint completes no turn", "", sdkDir + "_durable/_iterations.py", "events, self._expiring = self._expiring + self._take(frame, block, indexed), []", "events = []"}},
 }

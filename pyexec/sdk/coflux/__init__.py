@@ -38,19 +38,19 @@ if TYPE_CHECKING:
     from coflux._assets import asset as asset
     from coflux._checkpoints import Checkpoint as Checkpoint
     from coflux._checkpoints import flush as flush
-    from coflux._client import Client as Client
+    from coflux._client._client import Client as Client
     from coflux._files import File as File
     from coflux._labels import label as label
     from coflux._costs import Cost as Cost
-    from coflux._runs import Run as Run
+    from coflux._client._runs import Run as Run
     from coflux._metrics import Metric as Metric
     from coflux._metrics import MetricGroup as MetricGroup
     from coflux._metrics import MetricScale as MetricScale
     from coflux._metrics import progress as progress
     from coflux._models import ModelSchema as ModelSchema
-    from coflux._new_mail import Mail as Mail
-    from coflux._new_mail import new_mail as new_mail
-    from coflux._new_rows import new_rows as new_rows
+    from coflux._sources._mail import Mail as Mail
+    from coflux._sources._mail import new_mail as new_mail
+    from coflux._sources._database import new_rows as new_rows
     from coflux._skipped import Skipped as Skipped
     from coflux._prompt import Prompt as Prompt
     from coflux._streams import Stream as Stream
@@ -72,9 +72,9 @@ else:
         "File": "_files",
         "Checkpoint": "_checkpoints",
         "flush": "_checkpoints",
-        "Client": "_client",
+        "Client": "_client._client",
         "Cost": "_costs",
-        "Run": "_runs",
+        "Run": "_client._runs",
         "label": "_labels",
         "Metric": "_metrics",
         "MetricGroup": "_metrics",
@@ -91,9 +91,9 @@ else:
         "finished": "_triggers",
         "new_files": "_triggers",
         "trigger": "_triggers",
-        "Mail": "_new_mail",
-        "new_mail": "_new_mail",
-        "new_rows": "_new_rows",
+        "Mail": "_sources._mail",
+        "new_mail": "_sources._mail",
+        "new_rows": "_sources._database",
         "Skipped": "_skipped",
     }
 

@@ -13,15 +13,15 @@ usage: python -m coflux discover MODULE [MODULE...] | execute | fork [SNAPSHOT M
 
 def main(argv: list[str]) -> int:
     if argv[:1] == ["execute"] and len(argv) == 1:
-        from coflux import _execute
+        from coflux._runtime import _execute
 
         return _execute.main()
     if argv[:1] == ["fork"]:
-        from coflux import _fork
+        from coflux._runtime import _fork_server
 
-        return _fork.main("".join(argv[1:2]), argv[2:])
+        return _fork_server.main("".join(argv[1:2]), argv[2:])
     if argv[:1] == ["discover"] and len(argv) > 1:
-        from coflux import _discover
+        from coflux._runtime import _discover
 
         return _discover.main(argv[1:])
     print(_HELP, file=sys.stderr)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from _thread import get_ident
 
-from coflux import _context, _history
+from coflux import _context
+from coflux._durable import _history
 from coflux._generic import Generic, T
 
 TYPE_CHECKING = False
@@ -13,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, NoReturn
 
-    from coflux._turns import Event
+    from coflux._durable._iterations import Event
 
 
 class _Known:
@@ -238,7 +239,7 @@ def _read(values: dict[str, Any], name: str, default: Any) -> Any:
     if found is None:
         return default
     if not isinstance(found, _Known):
-        from coflux import _codec
+        from coflux._serialization import _codec
 
         found = values[name] = _Known(_codec.deserialize(found))
     return found.value

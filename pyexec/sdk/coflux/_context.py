@@ -9,9 +9,9 @@ import time
 from _thread import allocate_lock
 from itertools import count
 
-from coflux import _codec
+from coflux._serialization import _codec
 from coflux._channel import Channel, RequestFailed
-from coflux._engine_paths import EnginePaths
+from coflux._serialization._engine_paths import EnginePaths
 
 TYPE_CHECKING = False
 
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, NoReturn, TypeAlias
 
-    from coflux._event_order import Wait
-    from coflux._history import History
+    from coflux._durable._event_order import Wait
+    from coflux._durable._history import History
 
     Key: TypeAlias = tuple[str, str]  # kind of handle, id
 
@@ -202,7 +202,7 @@ class Context:
     def lonely(self) -> None:
         """Begins what only a call with a step of its own can do. If the process makes several calls, this one is made again, by such a step."""
         if self.together:
-            from coflux import _batch
+            from coflux._runtime import _batch
 
             raise _batch.Alone
 
@@ -247,7 +247,7 @@ class Context:
             for params in messages:
                 self.notify("log", params)
         elif messages:
-            from coflux import _output
+            from coflux._runtime import _output
 
             _output.mark(messages)
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from coflux import _options
 
 if TYPE_CHECKING:
-    from coflux._client import Client
+    from coflux._client._client import Client
 
 _ALL_ROWS = 2**31 - 1
 

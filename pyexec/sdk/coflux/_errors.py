@@ -15,6 +15,8 @@ from __future__ import annotations
 
 import sys
 
+from coflux._package import MOVED
+
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
@@ -215,7 +217,8 @@ def _combine(error_type: str, original: type[BaseException]) -> type[BaseExcepti
 
 def resolve(error_type: str) -> type[BaseException] | None:
     """The class of that name; None if it cannot be imported, or says no more than ExecutionError does."""
-    parts = error_type.split(".")
+    module, _, name = error_type.rpartition(".")
+    parts = f"{MOVED.get((module, name), module)}.{name}".removeprefix(".").split(".")
     for cut in range(len(parts) - 1, 0, -1):
         name = ".".join(parts[:cut])
         try:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from coflux import _context
 from coflux._assets import Asset, asset
-from coflux._engine_paths import FILE_PREFIX
+from coflux._serialization._engine_paths import FILE_PREFIX
 
 if TYPE_CHECKING:
     _Path = pathlib.Path
@@ -78,9 +78,9 @@ class File(_Path):
         encoding: the encoding of a CSV that is not Unicode, such as "cp1250".
         types: for each column to convert, Decimal, float, int, date, datetime, time, bool, str, or a function of the cell. One number or date format must fit the whole column.
         """
-        from coflux import _sheets
+        from coflux._sheets import _rows
 
-        return _sheets.rows(self, columns, sheet, hidden, encoding, types or {})
+        return _rows.rows(self, columns, sheet, hidden, encoding, types or {})
 
     def __reduce__(self) -> tuple[Any, ...]:
         made = (fetch, (kept(self),)) if keeper.get() else (File, (str(self),))  # copies and sub-processes need the path alone

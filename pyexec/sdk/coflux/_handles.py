@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from coflux import _codec, _context, _errors
+from coflux import _context, _errors
+from coflux._serialization import _codec
 from coflux._generic import Generic, T_co
 from coflux._options import milliseconds
 
@@ -46,7 +47,7 @@ class Handle(Generic[T_co]):
         return self._awaited().__await__()
 
     async def _awaited(self) -> T_co:
-        from coflux import _event_order
+        from coflux._durable import _event_order
 
         with _event_order.waiting() as wait:
             await self._submitted()
@@ -246,7 +247,7 @@ def keys(handles: Sequence[Handle[Any]]) -> list[tuple[str, str]]:
 def retype(fn: Any, arguments: list[Any]) -> list[Any]:
     """The arguments, with inputs of the type that the parameter is annotated with: the wire does not carry it."""
     if any(type(argument) is Input for argument in arguments):
-        from coflux import _annotations
+        from coflux._signatures import _annotations
 
         models = _annotations.input_models(fn)
         for index, argument in enumerate(arguments):

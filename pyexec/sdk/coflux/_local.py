@@ -24,7 +24,7 @@ from coflux._handles import Execution, Handle
 from coflux._options import milliseconds
 
 if TYPE_CHECKING:
-    from coflux._mesh import Mesh
+    from coflux._client._transport import Mesh
     from coflux._options import Duration
 
 _numbers = itertools.count(1)

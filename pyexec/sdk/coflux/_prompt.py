@@ -11,7 +11,8 @@ import sys
 from collections.abc import Mapping
 from typing import Any, Generic, TypeVar
 
-from coflux import _codec, _context, _json
+from coflux import _context, _json
+from coflux._serialization import _codec
 from coflux._handles import Input
 from coflux._options import tags
 

@@ -9,14 +9,15 @@ from collections import deque
 from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from coflux import _checkpoints, _codec, _context, _errors
+from coflux import _checkpoints, _context, _errors
+from coflux._serialization import _codec
 from coflux._channel import Disconnected
 from coflux._options import Streams
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
 
-    from coflux._made import Made
+    from coflux._local_streams import Made
     from coflux._options import Duration
 
 T_co = TypeVar("T_co", covariant=True)
@@ -126,7 +127,7 @@ def stream(
     as_set: Any = ...
     given = Streams(buffer=0 if buffer is as_set else buffer, timeout=None if timeout is as_set else timeout).wire()
     if not _context.active():
-        from coflux._made import Made
+        from coflux._local_streams import Made
 
         return Stream("local", _made=Made(generator))
     context = _context.current()
@@ -206,7 +207,7 @@ class _Writer:
             end = {"index": self._index}
             self._context.explain(None)
         except BaseException as exc:
-            from coflux import _execute
+            from coflux._runtime import _execute
 
             self._context.explain(exc)
             end = {"index": self._index, "error": _execute.describe(exc, None)}
@@ -392,7 +393,7 @@ async def _later(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
     import asyncio
     from concurrent.futures import ThreadPoolExecutor
 
-    from coflux import _event_order
+    from coflux._durable import _event_order
 
     over: Any = object()
     cursor = items._cursor if isinstance(items, StreamIterator) else None

@@ -92,7 +92,7 @@ class Target(Generic[P, T, C]):
     @property
     def definition(self) -> dict[str, object]:
         """The target as the manifest describes it."""
-        from coflux import _discover
+        from coflux._runtime import _discover
 
         return _discover.describe_target(self)
 
@@ -103,9 +103,9 @@ class Target(Generic[P, T, C]):
         if cache is not None and cache.code:
             if self.stub:
                 raise ValueError(f"{self.name}: a stub does not have the code that Cache(code=True) looks at. Use version=, or import the {self.kind} itself")
-            from coflux import _reach
+            from coflux._code import _hash
 
-            options["cache"] = {**cache.wire(tuple(self.parameters.kinds)), "version": f"{cache.version or ''}+{_reach.digest(self.fn)}"}
+            options["cache"] = {**cache.wire(tuple(self.parameters.kinds)), "version": f"{cache.version or ''}+{_hash.digest(self.fn)}"}
         return options
 
     def submit(self, *args: P.args, **kwargs: P.kwargs) -> Execution[T]:
@@ -190,12 +190,12 @@ class Target(Generic[P, T, C]):
         chunksize: as for map().
         return_exceptions: as for map().
         """
-        from coflux import _mapping
+        from coflux._parallel import _map
 
-        _mapping.warn_of_rest(self.name, iterables)
+        _map.warn_of_rest(self.name, iterables)
         if _context.active():
-            return _mapping.Mapping(self, iterables, chunksize, return_exceptions).results()
-        _mapping.check(self, chunksize)
+            return _map.Mapping(self, iterables, chunksize, return_exceptions).results()
+        _map.check(self, chunksize)
         return self._one_by_one(zip(*iterables), return_exceptions)
 
     def _one_by_one(self, calls: Iterable[tuple[Any, ...]], return_exceptions: bool) -> Iterator[T]:
@@ -210,7 +210,7 @@ class Target(Generic[P, T, C]):
 
     def _recorded(self, args: Any, kwargs: Any, awaited: bool) -> Any:
         """Under 'coflux fix', a list with the result that the call had in the mesh, if it had one."""
-        bench = sys.modules.get("coflux._bench")
+        bench = sys.modules.get("coflux._runtime._fix")
         return bench and bench.recorded(self, args, kwargs, awaited)
 
     def _here(self, args: Any, kwargs: Any) -> Any:
@@ -434,12 +434,12 @@ def _is_awaited(frame: FrameType) -> bool:
     """Whether the code that calls an async target there wants a coroutine, and not the value."""
     if "asyncio" not in sys.modules:
         return False
-    from coflux import _callers
+    from coflux import _async_calls
 
     if not _in_loop():
-        return _callers.gives_to_asyncio(frame)
+        return _async_calls.gives_to_asyncio(frame)
     local = sys.modules.get("coflux._local")
-    return _context.active() or local is None or not _callers.within(frame, local.call.__code__)
+    return _context.active() or local is None or not _async_calls.within(frame, local.call.__code__)
 
 
 def _anything(*args: object, **kwargs: object) -> None:
@@ -469,7 +469,7 @@ def _stays(value: Any) -> bool:
     """Whether an iterator, such as a reader of the module csv, cannot leave its process, although its items may."""
     if type(value).__module__ in ("builtins", "itertools", "_io", "sqlite3") or hasattr(value, "fileno"):  # those of sqlite3 stay in their thread, too
         return False
-    from coflux import _fragments
+    from coflux._serialization import _fragments
 
     try:
         _fragments._dumps(value)

@@ -12,7 +12,7 @@ from coflux._options import milliseconds
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from coflux._history import History
+    from coflux._durable._history import History
     from coflux._options import Duration
 
 # Seconds from which a sleep of a durable workflow gives up its process.
@@ -57,7 +57,7 @@ async def asleep(duration: Duration | datetime) -> None:
     """
     import asyncio
 
-    from coflux import _event_order
+    from coflux._durable import _event_order
 
     end, name = _end(duration, False)
     if not _context.active():

@@ -272,7 +272,7 @@ def _takes_files(target: Target[..., Any]) -> bool:
     """Whether the first parameter is annotated with File or Asset, or a list of them."""
     import typing
 
-    from coflux._annotations import _evaluated, _raw
+    from coflux._signatures._annotations import _evaluated, _raw
 
     def names_files(annotation: object) -> bool:
         own = isinstance(annotation, type) and annotation.__module__.startswith("coflux") and annotation.__name__ in ("File", "Asset")

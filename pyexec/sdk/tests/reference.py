@@ -81,7 +81,7 @@ def read_exports() -> dict[str, str]:
 
 
 def find(module: str, name: str) -> ast.AST:
-    for node in ast.parse((PACKAGE / f"{module}.py").read_text()).body:
+    for node in ast.parse((PACKAGE / f"{module.replace('.', '/')}.py").read_text()).body:
         if getattr(node, "name", None) == name:
             return node
     raise Problem(f"coflux/{module}.py does not define {name}")

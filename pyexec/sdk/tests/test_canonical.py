@@ -14,8 +14,9 @@ import tempfile
 import unittest
 from unittest import mock
 
-from coflux import _codec, _encoder
-from coflux._engine_paths import EnginePaths
+import coflux
+from coflux._serialization import _codec, _encoder
+from coflux._serialization._engine_paths import EnginePaths
 
 try:
     import pydantic
@@ -114,7 +115,7 @@ class CanonicalTest(unittest.TestCase):
 
     def test_the_hash_seed_does_not_matter(self):
         code = "from test_canonical import *; print([key(value) for value in with_sets()])"
-        path = os.pathsep.join([os.path.dirname(os.path.abspath(__file__)), os.path.dirname(os.path.dirname(_codec.__file__))])
+        path = os.pathsep.join([os.path.dirname(os.path.abspath(__file__)), os.path.dirname(os.path.dirname(coflux.__file__))])
         first, second = (
             subprocess.check_output([sys.executable, "-c", code], env={"PYTHONPATH": path, "PYTHONHASHSEED": seed}, text=True) for seed in "12"
         )
@@ -124,7 +125,7 @@ class CanonicalTest(unittest.TestCase):
     def test_keys_never_change(self):
         """Stored runs depend on them, whatever the Python version."""
         code = "import test_canonical as t; print(t.key(t.pinned())[0])"
-        path = os.pathsep.join([os.path.dirname(os.path.abspath(__file__)), os.path.dirname(os.path.dirname(_codec.__file__))])
+        path = os.pathsep.join([os.path.dirname(os.path.abspath(__file__)), os.path.dirname(os.path.dirname(coflux.__file__))])
         got = subprocess.check_output([sys.executable, "-c", code], env={"PYTHONPATH": path}, text=True)
         self.assertEqual(got.strip(), "8149dc892b3b3a5c703a467ba054d64de7ca6a0397e6d809e54da744b6094278")
 

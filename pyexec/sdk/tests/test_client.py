@@ -19,7 +19,7 @@ import warnings
 from unittest import mock
 
 import coflux as cf
-from coflux import _client, _mesh, _runs, _trust
+from coflux._client import _client, _credentials, _runs, _transport
 
 Point = collections.namedtuple("Point", "x y")
 
@@ -357,10 +357,10 @@ class AddressTest(unittest.TestCase):
             ("::1", None, "http://[::1]:7777"),
             ("[fe80::1]:80", None, "http://[fe80::1]:80"),
         ]:
-            self.assertEqual(str(_mesh.parse(given, secure)), want)
+            self.assertEqual(str(_transport.parse(given, secure)), want)
         for bad in ["", "a b", "ftp://a", "a:port", "a/b", "http://a?b", "me@a", ":7777"]:
             with self.subTest(bad=bad), self.assertRaisesRegex(ValueError, "is not the address of a node"):
-                _mesh.parse(bad)
+                _transport.parse(bad)
 
     def test_proxies_are_for_other_networks(self):
         proxies = {"http": "http://proxy:3128", "https": "http://proxy:3129", "no": "mesh.example.com,.inside.example.com"}
@@ -369,22 +369,22 @@ class AddressTest(unittest.TestCase):
             "100.64.0.1": None, "169.254.1.1": None, "fd00::1": None, "fe80::1%eth0": None, "node1": None, "mesh.example.com": None, "a.inside.example.com": None,
             "8.8.8.8": "http://proxy:3128", "example.com": "http://proxy:3128", "2606:4700::1": "http://proxy:3128",
         }.items():  # fmt: skip
-            self.assertEqual(_mesh.proxy_for("http", host, proxies), want, host)
-        self.assertEqual(_mesh.proxy_for("https", "example.com", proxies), "http://proxy:3129")
-        self.assertIsNone(_mesh.proxy_for("http", "example.com", {}))
+            self.assertEqual(_transport.proxy_for("http", host, proxies), want, host)
+        self.assertEqual(_transport.proxy_for("https", "example.com", proxies), "http://proxy:3129")
+        self.assertIsNone(_transport.proxy_for("http", "example.com", {}))
 
     def test_what_a_proxy_is_asked(self):
         """Nothing is connected here."""
         proxies = {"http": "http://me:pass%20word@proxy:3128", "https": "proxy:3129"}
-        with mock.patch.object(_mesh.urllib.request, "getproxies", lambda: proxies):
+        with mock.patch.object(_transport.urllib.request, "getproxies", lambda: proxies):
             headers = {}
-            connection, path = _mesh._connection(_mesh.parse("example.com"), "/api/nodes", headers)
+            connection, path = _transport._connection(_transport.parse("example.com"), "/api/nodes", headers)
             self.assertEqual((connection.host, connection.port, path), ("proxy", 3128, "http://example.com:7777/api/nodes"))
             self.assertEqual(headers, {"Proxy-Authorization": "Basic bWU6cGFzcyB3b3Jk", "Host": "example.com:7777"})
-            connection, path = _mesh._connection(_mesh.parse("https://example.com"), "/api/nodes", {})
+            connection, path = _transport._connection(_transport.parse("https://example.com"), "/api/nodes", {})
             self.assertEqual((connection.host, connection.port, path), ("proxy", 3129, "/api/nodes"))
             self.assertEqual((connection._tunnel_host, connection._tunnel_port), ("example.com", 443))
-            connection, path = _mesh._connection(_mesh.parse("shop.localhost"), "/api/nodes", headers)
+            connection, path = _transport._connection(_transport.parse("shop.localhost"), "/api/nodes", headers)
             self.assertEqual((connection.host, path, headers["Host"]), ("localhost", "/api/nodes", "shop.localhost:7777"))
 
     def test_settings_are_those_of_the_command_line(self):
@@ -406,7 +406,7 @@ class AddressTest(unittest.TestCase):
         self.assertEqual([str(node) for node in client._mesh._nodes], ["https://10.0.0.1:7777", "http://localhost:7777", "http://b:1"])
         self.assertEqual(client._mesh._mesh, bytes(16))
         for other in ("secret", "cflx_x", "cflj_" + "A" * 64, ""):
-            self.assertEqual(_trust.mesh_of(other), b"", other)
+            self.assertEqual(_credentials.mesh_of(other), b"", other)
 
     def test_the_saved_login(self):
         with tempfile.TemporaryDirectory() as home:
@@ -418,14 +418,14 @@ class AddressTest(unittest.TestCase):
                 usual, second, third = cf.Client(), cf.Client("b:1"), cf.Client("c")
             for home_is in ({"HOME": home}, {"HOME": "", "USERPROFILE": home}):
                 with mock.patch.dict(os.environ, home_is, XDG_CONFIG_HOME=""):
-                    self.assertEqual(_trust.logins()["current"], "a:7777")
+                    self.assertEqual(_credentials.logins()["current"], "a:7777")
         self.assertEqual((str(usual._mesh._nodes[0]), usual._mesh._headers["Authorization"]), ("https://a:7777", "Bearer one"))
         self.assertEqual(second._mesh._headers["Authorization"], "Bearer two")
         self.assertNotIn("Authorization", third._mesh._headers)
 
     def test_the_workspace_of_the_saved_login(self):
         logins = {"current": "a:7777", "contexts": {"a:7777": {"url": "https://a:7777", "token": "one", "workspace": "team/joe"}}}
-        with mock.patch.object(_trust, "logins", lambda: logins), mock.patch.dict(os.environ, COFLUX_CONFIG="/nothing/here"):
+        with mock.patch.object(_credentials, "logins", lambda: logins), mock.patch.dict(os.environ, COFLUX_CONFIG="/nothing/here"):
             self.assertEqual(cf.Client()._workspace, "team/joe")
             self.assertEqual(cf.Client(workspace="other")._workspace, "other")
             self.assertEqual(cf.Client("b")._workspace, "default")
@@ -435,7 +435,7 @@ class AddressTest(unittest.TestCase):
     def test_the_nodes_of_the_saved_login(self):
         login = {"url": "https://a:7777", "token": "one", "nodes": ["https://10.0.0.2:7777", "https://127.0.0.1:8"]}
         logins = {"current": "a:7777", "contexts": {"a:7777": login}}
-        with mock.patch.object(_trust, "logins", lambda: logins), mock.patch.dict(os.environ, COFLUX_CONFIG="/nothing/here"):
+        with mock.patch.object(_credentials, "logins", lambda: logins), mock.patch.dict(os.environ, COFLUX_CONFIG="/nothing/here"):
             self.assertEqual([str(node) for node in cf.Client()._mesh._nodes], ["https://10.0.0.2:7777", "https://127.0.0.1:8", "https://a:7777"])
             for address, known in {
                 "10.0.0.2": True, "https://10.0.0.2:7777": True, "a": True, "https://127.0.0.1:8": True,

@@ -19,7 +19,8 @@ import zoneinfo
 from unittest import mock
 
 import coflux as cf
-from coflux import _codec, _encoder, _fragments, _json
+from coflux import _json
+from coflux._serialization import _codec, _encoder, _fragments
 
 
 class Number(enum.IntEnum):

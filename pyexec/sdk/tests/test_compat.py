@@ -7,7 +7,7 @@ import threading
 import unittest
 from unittest import mock
 
-from coflux import _added_fields, _compat, _mesh
+from coflux._client import _added_fields, _compat, _transport
 
 SUBMIT = "/api/submit_workflow"
 LABELED = {"labels": {"a": "b"}}
@@ -55,7 +55,7 @@ class CompatTest(unittest.TestCase):
         self.addCleanup(thread.join)
         self.addCleanup(self.server.shutdown)
         self.url = f"http://127.0.0.1:{self.server.server_port}/flows"
-        self.mesh = _mesh.Mesh([_mesh.parse(self.url)], {}, 60)
+        self.mesh = _transport.Mesh([_transport.parse(self.url)], {}, 60)
         future = {
             f"POST {SUBMIT}": {**_added_fields.ADDED[f"POST {SUBMIT}"], "color": "", "steps.*.color": ""},
             "GET /topics/things/{id}": {"?color": ""},
@@ -69,7 +69,7 @@ class CompatTest(unittest.TestCase):
         self.server.builds, self.server.requests, self.server.executed = itertools.cycle(builds.split()), 0, []
         try:
             answered = self.mesh.ask("GET" if body is None else "POST", path, body)
-        except _mesh.Refusal as refusal:
+        except _transport.Refusal as refusal:
             self.assertEqual((refusal.code, self.server.executed), ("upgrade_needed", []))
             self.message = str(refusal)
             return refusal.details["unsupportedFields"]

@@ -9,7 +9,8 @@ import typing
 import unittest
 import uuid
 
-from coflux import _codec, _conversion
+from coflux._serialization import _codec
+from coflux._signatures import _conversion
 
 
 class Color(enum.Enum):

@@ -9,7 +9,9 @@ import threading
 import unittest
 
 import coflux as cf
-from coflux import _codec, _errors, _execute
+from coflux import _errors
+from coflux._runtime import _execute
+from coflux._serialization import _codec
 
 
 class StockError(Exception):

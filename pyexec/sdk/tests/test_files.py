@@ -9,7 +9,10 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, NamedTuple, TypedDict
 
-from coflux import File, _accepts, _carry, _codec, _conversion, _sharing, asset, workflow
+from coflux import File, _sharing, asset, workflow
+from coflux._client import _values
+from coflux._serialization import _codec
+from coflux._signatures import _conversion, _schemas
 
 CONTENT = b"\xef\xbb\xbfa;b\r\n\xe4;2\r\n"
 
@@ -86,7 +89,7 @@ class Files(unittest.TestCase):
     def test_notes_become_limits_and_help(self):
         def noted(copies: Annotated[int | None, range(1, 6), "how many"], file: Annotated[File, ".csv", "the export"], free: Annotated[object, "x"]): ...
 
-        schemas = _accepts.schemas(noted)
+        schemas = _schemas.schemas(noted)
         self.assertEqual(schemas["copies"], {"anyOf": [{"type": "integer"}, {"type": "null"}], "limits": {"minimum": 1, "maximum": 5}, "description": "how many"})
         self.assertEqual((schemas["file"]["description"], schemas["file"]["endings"]), ("the export", [".csv"]))
         self.assertNotIn("free", schemas)
@@ -97,13 +100,13 @@ class Files(unittest.TestCase):
 
         def pay(a: Annotated[Decimal, Field(gt=0, le=999.5)], b: Annotated[Decimal | None, Field(gt=Decimal(0), le="999.50")]): ...
 
-        limits = [schema["limits"] for schema in _accepts.schemas(pay).values()]
+        limits = [schema["limits"] for schema in _schemas.schemas(pay).values()]
         self.assertEqual(limits, [{"exclusiveMinimum": 0, "maximum": 999.5, "numberInText": True}] * 2)
 
     def test_endings_count_for_each_file(self):
         def noted(one: Annotated[File | None, ".pdf"], many: Annotated[list[File], ".pdf"]): ...
 
-        schemas, csv = _accepts.schemas(noted), asset(self.path)
+        schemas, csv = _schemas.schemas(noted), asset(self.path)
         self.assertEqual([schemas["one"]["anyOf"][0]["endings"], schemas["many"]["items"]["endings"]], [[".pdf"]] * 2)
         for arguments in ([csv, []], [None, [csv]]):
             with self.assertRaisesRegex(TypeError, "does not end with .pdf"):
@@ -119,7 +122,7 @@ class Files(unittest.TestCase):
         for arguments in ([{"file": text}], [{"parts": [{"file": text}]}], [{}, [1, text]], [{}, {"count": 1, "file": text}]):
             with self.assertRaisesRegex(TypeError, "no file that was sent along"):
                 _conversion.convert("nested", nested, arguments)
-        schemas = _accepts.schemas(nested)
+        schemas = _schemas.schemas(nested)
         self.assertEqual([schemas["order"]["properties"]["file"]["title"], schemas["pair"]["anyOf"][1]["prefixItems"][1]["title"]], ["a file"] * 2)
 
     def test_share_names_groups(self):
@@ -129,8 +132,8 @@ class Files(unittest.TestCase):
                 workflow(share=wrong)
 
     def test_a_client_takes_paths(self):
-        schemas = _accepts.schemas(report)
+        schemas = _schemas.schemas(report)
         self.assertEqual(schemas["sales"]["endings"], [".csv"])
-        self.assertIsInstance(_carry.with_files("a.csv", schemas["old"]), File)
-        self.assertIsInstance(_carry.with_files([self.path], schemas["more"])[0], File)
-        self.assertEqual(_carry.with_files("a.csv", {"type": "string"}), "a.csv")
+        self.assertIsInstance(_values.with_files("a.csv", schemas["old"]), File)
+        self.assertIsInstance(_values.with_files([self.path], schemas["more"])[0], File)
+        self.assertEqual(_values.with_files("a.csv", {"type": "string"}), "a.csv")

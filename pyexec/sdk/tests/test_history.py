@@ -6,7 +6,7 @@ from unittest import mock
 from engine import EngineTest, outcome
 
 import coflux as cf
-from coflux import _history
+from coflux._durable import _history
 
 
 class HistoryTest(EngineTest):

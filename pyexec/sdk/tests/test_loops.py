@@ -5,7 +5,7 @@ import tempfile
 import textwrap
 import unittest
 
-from coflux import _loops
+from coflux._durable import _loops
 
 # The body of a function, and what its write does to its call(): done, maybe done, or replayed.
 CASES = {

@@ -13,7 +13,9 @@ import unittest
 from typing import Any
 from unittest import mock
 
-from coflux import File, Mail, Skipped, _imap, _looks, _mime, new_mail, workflow
+from coflux import File, Mail, Skipped, new_mail, workflow
+from coflux._runtime import _poll
+from coflux._sources import _imap, _mime
 
 PDF = b"%PDF-1.4 " + b"x" * 91
 RECEIVED = datetime.datetime(2027, 1, 5, 9, 30, tzinfo=datetime.timezone.utc)
@@ -230,7 +232,7 @@ class Polling(unittest.TestCase):
         self.assertRegex(broken, "'broken' .* not valid base64")
         self.assertRegex(damaged, "UID 3 in INBOX cannot be downloaded: .*read error")
         self.assertEqual(good, "good")
-        self.assertEqual(list(_looks._batches([1, Skipped("x"), 2], -1)), [[1, 2], Skipped("x")])
+        self.assertEqual(list(_poll._batches([1, Skipped("x"), 2], -1)), [[1, 2], Skipped("x")])
 
     def test_a_full_disk_fails_the_poll_and_not_the_mail(self) -> None:
         self.server.add("a")

@@ -12,7 +12,8 @@ from contextlib import closing
 from typing import Any
 from unittest import mock
 
-from coflux import Skipped, _new_rows, new_rows, workflow
+from coflux import Skipped, new_rows, workflow
+from coflux._sources import _database
 
 ORDERS = "create table orders (id integer primary key autoincrement, item, created_at)"
 
@@ -24,7 +25,7 @@ class Case(unittest.TestCase):
         self.reset()
 
     def patch(self, **values: Any) -> None:
-        patcher = mock.patch.multiple(_new_rows, **values)
+        patcher = mock.patch.multiple(_database, **values)
         patcher.start()
         self.addCleanup(patcher.stop)
 
@@ -86,8 +87,8 @@ class Finding(Case):
         self.insert(*range(1, 1001, 2))
         for start in range(1, 1001, 50):
             self.assertEqual(self.poll(max_per_poll=25), list(range(start, start + 50, 2)))
-            self.assertLessEqual(len(self.state["window"]), 40 * _new_rows._PACKED.size)
-            self.assertLessEqual(len(self.state["bands"]), _new_rows.MAX_BANDS)
+            self.assertLessEqual(len(self.state["window"]), 40 * _database._PACKED.size)
+            self.assertLessEqual(len(self.state["bands"]), _database.MAX_BANDS)
 
     def test_large_and_binary_rows_end_a_poll_early(self) -> None:
         self.patch(MAX_BLOBS=2)
@@ -159,7 +160,7 @@ class Finding(Case):
         self.db.execute(ORDERS.replace("orders", "returns"))
         self.poll()
         self.insert(2)
-        with mock.patch.object(_new_rows, "log_warning") as warning:
+        with mock.patch.object(_database, "log_warning") as warning:
             self.assertEqual(self.poll("select id, 'from x' as note\nfrom ORDERS -- all of them;"), [2])
         warning.assert_called_once()
         for source, options in (("returns", {}), ("orders", {"key": "item"})):

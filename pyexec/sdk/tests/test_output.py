@@ -12,7 +12,8 @@ from unittest import mock
 
 from engine import EngineTest
 
-from coflux import _logs, _options, _output
+from coflux import _logs, _options
+from coflux._runtime import _output
 
 
 class OutputTest(EngineTest):

@@ -108,7 +108,7 @@ WESTERN = (
 
 class Encodings(Case):
     def setUp(self) -> None:
-        without_chardet = mock.patch("coflux._sheets_encodings._detect", return_value=None)
+        without_chardet = mock.patch("coflux._sheets._encodings._detect", return_value=None)
         without_chardet.start()
         self.addCleanup(without_chardet.stop)
 

@@ -15,7 +15,9 @@ import tempfile
 import unittest
 
 import coflux
-from coflux import _codec, _errors, _failures, _fragments, _reach
+from coflux import _errors, _failures
+from coflux._code import _hash
+from coflux._serialization import _codec, _fragments
 
 VERSION = "%d.%d" % sys.version_info[:2]
 
@@ -79,7 +81,7 @@ def hashed_names(public):
     """Returns the names by which Cache(code=True) hashes what a task may use of this package."""
     values = [getattr(coflux, name) for name in public]
     values += [coflux.new_files("/a"), coflux.Checkpoint("a")]
-    hasher = _reach._Reach()
+    hasher = _hash._Reach()
     hasher.visit(values)
     return [line for line in hasher.lines if line.startswith("coflux.")]
 

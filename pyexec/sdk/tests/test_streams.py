@@ -9,7 +9,8 @@ import threading
 import unittest
 
 import coflux as cf
-from coflux import _codec, _streams, _target
+from coflux import _streams, _target
+from coflux._serialization import _codec
 from engine import EngineTest
 
 

@@ -8,7 +8,8 @@ import traceback
 import unittest
 
 import coflux as cf
-from coflux import _errors, _execute, _failures, _handles, _traceback
+from coflux import _errors, _failures, _handles
+from coflux._runtime import _execute, _traceback
 
 
 @cf.task()
@@ -265,7 +266,7 @@ class ImportTest(unittest.TestCase):
     def test_the_package_is_light(self):
         """What executors import must not bring the slow modules in, nor start threads."""
         code = (
-            "import sys, coflux, coflux._execute\n"
+            "import sys, coflux, coflux._runtime._execute\n"
             "heavy = {'re', 'typing', 'inspect', 'dataclasses', 'threading', 'functools', 'enum', 'datetime', 'asyncio', 'json'}\n"
             "print(*sorted(heavy & set(sys.modules)))"
         )

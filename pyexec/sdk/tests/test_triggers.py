@@ -10,7 +10,9 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from coflux import File, _codec, _context, _looks, finished, new_files, task, trigger, workflow
+from coflux import File, _context, finished, new_files, task, trigger, workflow
+from coflux._runtime import _poll
+from coflux._serialization import _codec
 
 
 def declared(on: Any, fn: Any, **options: Any) -> Any:
@@ -88,7 +90,7 @@ class Node:
     def look(self) -> list[Any]:
         self.found: list[Any] = []
         try:
-            _looks.run(self, self.target)
+            _poll.run(self, self.target)
         finally:
             _context.leave()
         return self.found

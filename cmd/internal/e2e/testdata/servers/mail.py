@@ -17,7 +17,8 @@ import unittest
 from typing import Any
 from unittest import mock
 
-from coflux import Skipped, _imap, new_mail
+from coflux import Skipped, new_mail
+from coflux._sources import _imap
 
 DIRECTORY, PORT, PASSWORD, COMMAND, *ARGUMENTS = sys.argv[1:]
 CERTIFICATE = f"{DIRECTORY}/cert.pem"

@@ -14,7 +14,8 @@ from contextlib import closing
 from typing import Any
 from unittest import mock
 
-from coflux import _new_rows, new_rows
+from coflux import new_rows
+from coflux._sources import _database
 
 DRIVER, ADDRESS = sys.argv[1:]
 MYSQL = DRIVER == "pymysql"
@@ -59,7 +60,7 @@ class Rows(unittest.TestCase):
 
     def test_the_standard_syntax_for_a_limit(self) -> None:
         execute("insert into orders (item) values ('tea'), ('coffee')")
-        with mock.patch.object(_new_rows, "_FETCH_DRIVERS", (DRIVER,)):
+        with mock.patch.object(_database, "_FETCH_DRIVERS", (DRIVER,)):
             self.assertEqual([row["id"] for row in new_rows(connect, "orders", max_per_poll=1)({})], [1])
 
     @unittest.skipIf(MYSQL, "DATETIME has no time zone")

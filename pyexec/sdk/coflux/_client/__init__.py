@@ -1,0 +1,1 @@
+"""The HTTP client for programs outside of a run."""

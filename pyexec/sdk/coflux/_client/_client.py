@@ -1,0 +1,301 @@
+"""Runs workflows from programs that belong to no run: web applications, notebooks, cron jobs."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import datetime
+import os
+import time
+import urllib.parse
+import warnings
+from collections.abc import Sequence
+from typing import Any, overload
+
+from coflux import _costs
+from coflux._client import _credentials, _values
+from coflux._generic import P, T
+from coflux._labels import texts
+from coflux._client._transport import Call, Mesh, Refusal, parse
+from coflux._options import priority as _checked_priority
+from coflux._client._runs import Run, Watch
+from coflux._target import Target
+
+
+class Client:
+    """Starts workflows through any node of a mesh, and waits for them.
+
+        client = coflux.Client("any-node")
+        value = client.submit("shop.flows/ship", 7, who="Joe").result()
+
+    What is None is taken from COFLUX_HOST, COFLUX_WORKSPACE, COFLUX_PROJECT and COFLUX_TOKEN, then from coflux.toml, then from `coflux login`, as
+    the command line does. Several threads may use one client.
+
+    A client and the mesh trust each other, because both unpickle the values that they get. A token also says which mesh it is for, so it is
+    sent to no other server. To send objects that are more than JSON it needs the role `worker`.
+
+    address: one node or several, each as NAME, NAME:PORT or http://NAME:PORT. By default, localhost:7777. The client finds the other nodes of
+        the mesh by itself, and asks them when one does not answer.
+    workspace: the name of the workspace. The first submission creates it if there is none.
+    project: the id of the project.
+    token: the token that proves who the client is.
+    patience: for how many seconds a call tries to reach a node, or a mesh with a majority.
+    """
+
+    def __init__(
+        self,
+        address: str | Sequence[str] | None = None,
+        *,
+        workspace: str | None = None,
+        project: str | None = None,
+        token: str | None = None,
+        patience: float = 30.0,
+    ) -> None:
+        settings, logins = _settings(), _credentials.logins()
+        given = address or settings.get("host")
+        others: list[str] = []
+        if not given:
+            current = (logins.get("contexts") or {}).get(logins.get("current")) or {}
+            given, *others = _credentials.nodes_of(current) or ["localhost:7777"]
+        addresses = [each.strip() for each in (given.split(",") if isinstance(given, str) else given)]
+        nodes = [parse(each, settings.get("secure")) for each in addresses]
+        headers = {}
+        token = token or settings.get("token") or _credentials.login_at(logins, str(nodes[0]), "://" in addresses[0]).get("token")
+        mesh = _credentials.mesh_of(token or "")
+        if mesh and settings.get("secure") is None:  # a mesh that needs a token speaks HTTPS, but for this machine
+            nodes = [
+                node if "://" in each or _credentials.is_loopback(node.host) else node._replace(scheme="https")
+                for each, node in zip(addresses, nodes)
+            ]
+        project = project or settings.get("project")
+        if project is None and nodes[0].host.endswith(".localhost"):
+            project = nodes[0].host.removesuffix(".localhost")  # the other nodes have other names
+        if token:
+            headers["Authorization"] = f"Bearer {token}"
+        if project:
+            headers["X-Project"] = project
+        self._mesh = Mesh(nodes, headers, patience, mesh, map(parse, others))
+        self._workspace = workspace or settings.get("workspace") or _credentials.workspace_of(logins, token) or "default"
+        self._workspace_id = ""
+        self._key: str | None = None
+        self._priority: int | None = None
+        self._labels: dict[str, str] = {}
+        self._watch = Watch(self)
+
+    @overload
+    def submit(self, workflow: Target[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Run[T]: ...
+    @overload
+    def submit(self, workflow: str, /, *args: Any, **kwargs: Any) -> Run[Any]: ...
+
+    def submit(self, workflow: Any, /, *args: Any, **kwargs: Any) -> Run[Any]:
+        """Starts a workflow and returns its run. The arguments arrive as they do in a call between tasks. For a parameter that is
+        annotated with File, give the path of a file on this machine.
+
+        It returns once a majority of the mesh has the run. The workflow starts once, however often the request has to be sent. It raises
+        LookupError if the workflow is not registered, TypeError if the arguments do not fit or cannot be sent, and ConnectionError if no node
+        answers.
+
+        workflow: "module/name", or the workflow itself where it can be imported. One with other options, ship.with_retries(3), is run with
+            these. If it has *args, its name alone does not tell where they begin: give the workflow or a stub().
+        """
+        options: dict[str, object] = {}
+        if isinstance(workflow, Target):
+            module, name, options = workflow.module, workflow.name, _options(workflow)
+            if module == "__main__":
+                raise ValueError(f"{name} is defined in this program, where no node finds it: put it into a module that nodes serve")
+            args, kwargs = tuple(workflow.parameters.pack(name, args, kwargs)), {}
+        elif isinstance(workflow, str) and "/" in workflow:
+            module, _, name = workflow.rpartition("/")
+        else:
+            raise ValueError(f'{workflow!r} does not name a workflow: write "module/name"')
+        if self._priority is not None:
+            options["priority"] = self._priority
+        if self._labels:
+            options["labels"] = self._labels
+        source = f"{name}() was given"
+        workspace = self._find_workspace(create=True)
+        if any(map(_values.names_path, (*args, *kwargs.values()))):
+            schemas = self._schemas(workspace, module, name)
+            args = (*map(_values.with_files, args, schemas.values()), *args[len(schemas) :])
+            kwargs = {key: _values.with_files(value, schemas.get(key, {})) for key, value in kwargs.items()}
+        body = {
+            **options,
+            "workspaceId": workspace,
+            "module": module,
+            "target": name,
+            "arguments": [_values.send(self._mesh, workspace, value, source) for value in args],
+            "namedArguments": {key: _values.send(self._mesh, workspace, value, source) for key, value in kwargs.items()},
+            "idempotencyKey": self._key,
+        }
+        return Run(self, self._change("/api/submit_workflow", body)["runId"])
+
+    @overload
+    async def asubmit(self, workflow: Target[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Run[T]: ...
+    @overload
+    async def asubmit(self, workflow: str, /, *args: Any, **kwargs: Any) -> Run[Any]: ...
+
+    async def asubmit(self, workflow: Any, /, *args: Any, **kwargs: Any) -> Run[Any]:
+        """Does the same as submit(), while the event loop goes on.
+
+        workflow: as for submit().
+        """
+        return await asyncio.to_thread(self.submit, workflow, *args, **kwargs)
+
+    def with_key(self, key: str) -> Client:
+        """The same client with a key. All that it submits within 24 hours is one run, also from other processes.
+
+        key: any text, for example the day for which a report is made.
+        """
+        client = copy.copy(self)
+        client._key = key
+        return client
+
+    def with_priority(self, priority: int) -> Client:
+        """The same client with a priority for all that it submits: `client.with_priority(8).submit(ship, 7)`.
+
+        priority: from 0 to 9. Without it, runs have the priority of their workflow, which is 5 unless its code says another.
+        """
+        client = copy.copy(self)
+        client._priority = _checked_priority(priority)
+        return client
+
+    def with_labels(self, **labels: object) -> Client:
+        """The same client with labels for all that it submits: `client.with_labels(customer=4711).submit(ship, 7)`.
+
+        labels: a name and a value each, as for label().
+        """
+        client = copy.copy(self)
+        client._labels = {name: text for name, text in {**self._labels, **texts(labels)}.items() if text}
+        return client
+
+    def run(self, run_id: str) -> Run[Any]:
+        """A run that exists already.
+
+        run_id: its id.
+        """
+        return Run(self, run_id)
+
+    def costs(self, by: str = "workflow", *, since: str | datetime.timedelta | datetime.date | None = None, workflow: str | None = None) -> list[_costs.Cost]:
+        """What runs have used, those rows first that have the most processor time.
+
+        by: what a row is about: "workflow", "task", "run", "person", "node", "label", or "label:NAME" for one label.
+        since: only runs that were started so long ago at most, as in "7d", or from then on. By default, those of 30 days.
+        workflow: only runs of this one, by its name or as "module/name".
+        """
+        return _costs.ask(self, by, since=None if since is None else _costs.milliseconds(since), workflow=workflow)
+
+    def _schemas(self, workspace: str, module: str, name: str) -> dict[str, dict[str, Any]]:
+        """What the parameters of a workflow take, in their order."""
+        try:
+            found = self._ask("GET", urllib.parse.quote(f"/topics/workspaces/{workspace}/workflows/{module}/{name}"))
+        except LookupError:
+            return {}  # the submission says what is wrong
+        return {parameter["name"]: parameter.get("schema") or {} for parameter in found["parameters"] or ()}
+
+    def _ask(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
+        """As Mesh.ask; what a node refuses raises the exception that plain Python would raise."""
+        try:
+            return self._mesh.ask(method, path, body, **options)
+        except Refusal as refusal:
+            self._workspace_id = ""  # it may be archived, and another one have its name
+            kind: type[Exception] = RuntimeError
+            if refusal.code == "no_quorum":
+                raise ConnectionError(f"{refusal.message}: a majority must be up; 'coflux nodes' shows who is missing") from refusal
+            if refusal.code == "not_found":
+                kind = LookupError
+            elif isinstance(refusal.details, dict) and any("rguments" in field for field in refusal.details):
+                kind = TypeError
+            raise kind(str(refusal)) from refusal
+
+    def _change(self, path: str, body: dict[str, Any]) -> Any:
+        """Asks for something that must not happen twice, by an id that the mesh remembers."""
+        body["requestId"] = _ulid(time.time_ns() // 1_000_000)
+        try:
+            return self._ask("POST", path, body)
+        except RuntimeError as exc:
+            refusal = exc.__cause__
+            if not isinstance(refusal, Refusal) or refusal.code != "expired" or not isinstance(refusal.details, dict):
+                raise
+            # The id was new, so the clocks differ: nothing was done, and the time of the mesh counts.
+            body["requestId"] = _ulid(int(refusal.details["logTime"]))
+            return self._ask("POST", path, body)
+
+    def _find_workspace(self, create: bool = False) -> str:
+        """The id of the workspace. The other nodes are looked up with it."""
+        found = self._workspace_id  # another thread may forget it at any time
+        if not found:
+            found = self._existing_workspace()
+            if not found and create:
+                try:
+                    found = self._change("/api/create_workspace", {"name": self._workspace})["id"]
+                except RuntimeError:
+                    found = self._existing_workspace()  # another client may have been faster
+                    if not found:
+                        raise
+            if not found:
+                raise LookupError(f"the workspace {self._workspace} does not exist")
+            self._workspace_id = found
+            self._mesh.learn()
+        return found
+
+    def _existing_workspace(self) -> str:
+        known = self._ask("GET", "/topics/workspaces")
+        return next((key for key, found in known.items() if found["name"] == self._workspace and found["state"] != "archived"), "")
+
+    def _standing(self, runs: Sequence[str], wait: float = 0, call: Call | None = None) -> dict[str, Any]:
+        body = {"workspaceId": self._find_workspace(), "runIds": runs, "timeoutMs": int(wait * 1000)}
+        return self._ask("POST", "/api/await_runs", body, wait=wait, call=call)["runs"]  # type: ignore[no-any-return]
+
+
+def _options(workflow: Target[..., Any]) -> dict[str, object]:
+    """The options that a run has instead of those with which the workflow is registered, as HTTP writes them."""
+    options: dict[str, Any] = dict.fromkeys(workflow.changed)  # None turns one off
+    for name, value in workflow.wire().items():
+        if workflow.stub or name in workflow.changed:
+            inner = name in ("cache", "defer", "retries")
+            options[_camel(name)] = {_camel(key): part for key, part in value.items()} if inner else value  # type: ignore[attr-defined]
+    return options
+
+
+def _camel(name: str) -> str:
+    first, *others = name.removesuffix("_ms").split("_")
+    return first + "".join(map(str.capitalize, others))
+
+
+# The keys of a configuration file. The last ones mean something to Coflux 0.11 alone.
+_SETTINGS = (
+    "host", "project", "token", "workspace", "output", "secure", "modules", "worker", "blobs",
+    "team", "log_level", "logs", "metrics", "server", "session",
+)  # fmt: skip
+
+
+def _settings() -> dict[str, Any]:
+    """What `coflux` reads: the environment, then the configuration file."""
+    settings: dict[str, Any] = {}
+    path = os.environ.get("COFLUX_CONFIG") or "coflux.toml"
+    if os.path.exists(path):
+        try:
+            import tomllib  # type: ignore[import-not-found,unused-ignore]
+        except ImportError:
+            warnings.warn(f"{path} is not read: that needs Python 3.11. Use COFLUX_HOST and the other variables", stacklevel=3)
+        else:
+            with open(path, "rb") as file:
+                settings = tomllib.loads(file.read().decode("utf-8-sig"))
+            for name in settings:
+                if name.lower() not in _SETTINGS:
+                    raise ValueError(f"{path} has the unknown key {name!r}: the keys are {', '.join(_SETTINGS[:9])}")
+            settings = {name.lower(): value for name, value in settings.items()}
+    for name in ("host", "workspace", "project", "token", "secure"):
+        if os.environ.get(f"COFLUX_{name.upper()}"):
+            settings[name] = os.environ[f"COFLUX_{name.upper()}"].strip("\ufeff\r\n")
+    if "secure" in settings:
+        secure = str(settings["secure"]).lower()
+        if secure not in ("true", "false", "1", "0"):
+            raise ValueError(f"COFLUX_SECURE is {secure!r}: it must be true or false")
+        settings["secure"] = secure in ("true", "1")
+    return settings
+
+
+def _ulid(milliseconds: int) -> str:
+    number = milliseconds << 80 | int.from_bytes(os.urandom(10), "big")
+    return "".join("0123456789ABCDEFGHJKMNPQRSTVWXYZ"[number >> shift & 31] for shift in range(125, -1, -5))

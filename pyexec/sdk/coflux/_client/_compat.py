@@ -1,0 +1,102 @@
+"""Keeps an older node from silently ignoring a request field that it does not know.
+
+This is the client half of the Go package node/api/compat. The section "Older nodes" of
+node/api/DESIGN.md explains the protocol.
+"""
+
+from __future__ import annotations
+
+import urllib.parse
+from collections.abc import Callable, Iterable, Mapping
+from email.message import Message
+from typing import Any
+
+from coflux._client._added_fields import ADDED
+from coflux._version import API_VERSION
+
+Response = tuple[int, Message, bytes]  # status, headers, body
+
+CHECKS_HEADER = "Coflux-Checks-Fields"
+UNSUPPORTED_HEADER = "Coflux-Unsupported-Fields"
+
+# How often a request is sent to a load balancer until it picks a node that checks requests.
+MAX_ATTEMPTS = 16
+
+
+class Unsupported(Exception):
+    """A node does not support some fields of a request."""
+
+    def __init__(self, fields: Iterable[str]) -> None:
+        self.fields = list(fields)
+
+    def document(self, node: str, undecided: bool) -> dict[str, Any]:
+        """Returns the error document. undecided: an earlier attempt may have been executed."""
+        names = ", ".join(name.removeprefix("?").removesuffix(".*") for name in self.fields)
+        message = f"the node at {node} runs an older version that does not support {names}"
+        if undecided:
+            message += "; an earlier attempt got no answer and may have been executed"
+        return {
+            "error": "upgrade_needed",
+            "message": message,
+            "hint": "upgrade that node, use a node that is already upgraded, or leave the option out",
+            "details": {"unsupportedFields": ",".join(self.fields)},
+        }
+
+
+def required(method: str, path: str, body: Any) -> dict[str, str]:
+    """Returns the added fields that a request sets, each with its probe route."""
+    path, _, query = path.partition("?")
+    request = f"{method} {path}".split("/")
+    for route, fields in ADDED.items():
+        pattern = route.split("/")
+        if len(pattern) == len(request) and all(a == b or a.startswith("{") for a, b in zip(pattern, request)):
+            parameters = urllib.parse.parse_qs(query)  # omits empty ones
+            return {name: probe for name, probe in fields.items() if (name[1:] in parameters if name[0] == "?" else _is_set(body, name))}
+    return {}
+
+
+def _is_set(value: Any, path: str) -> bool:
+    """Reports whether a JSON value has anything but null at a path."""
+    if not path:
+        return value is not None
+    key, _, rest = path.partition(".")
+    if key != "*":
+        return isinstance(value, Mapping) and _is_set(value.get(key), rest)
+    elements = value.values() if isinstance(value, Mapping) else value if isinstance(value, (list, tuple)) else ()
+    return any(_is_set(element, rest) for element in elements)
+
+
+def send(request: Callable[[str], Response], get: Callable[[str, str], Response], path: str, fields: Mapping[str, str]) -> Response:
+    """Sends a request, or raises Unsupported if the node does not support one of the fields.
+
+    request(version) sends it with that X-API-Version, and get(path, version) sends a GET to the
+    same node.
+    """
+    if not fields:
+        return request(API_VERSION)
+    below_api = path.startswith("/api/")
+    balanced = False  # the URL also leads to a node that checks requests
+    for _ in range(MAX_ATTEMPTS):
+        response = status, headers, _body = request(f"{API_VERSION}; requires={','.join(fields)}")
+        if headers[UNSUPPORTED_HEADER]:
+            raise Unsupported(headers[UNSUPPORTED_HEADER].split(","))
+        # A node that cannot check rejects the request if it is below /api/, and answers other reads.
+        if headers[CHECKS_HEADER] or status != (409 if below_api else 200):
+            return response
+        if balanced:
+            continue
+        present = set()
+        for route in sorted(set(fields.values()) - {""}):
+            probed = status, headers, _body = get(route, API_VERSION)
+            if headers[CHECKS_HEADER]:
+                balanced = True
+                break
+            if status >= 500:
+                return probed
+            if status == 405:
+                present.add(route)
+        else:
+            if missing := [name for name, route in fields.items() if route not in present]:
+                raise Unsupported(missing)
+            return request(API_VERSION) if below_api else response
+    raise Unsupported(fields)

@@ -1,0 +1,189 @@
+"""Values between a client and the mesh: the form that they have between tasks, with blobs in place of files."""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import os
+import pathlib
+import tempfile
+import threading
+import urllib.parse
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from coflux import _errors, _files, _json, _local
+from coflux._serialization import _codec
+from coflux._assets import Asset, AssetMetadata
+from coflux._client._transport import Mesh
+
+# For how many seconds a node waits for the next item of a stream before it says that there is none.
+WAIT = 30.0
+
+# After how many seconds of work on an item the reader of a stream says that it is still there. Nodes end streams that had no reader for two minutes.
+PRESENT = 30.0
+
+# The fields of a reference in documents, in the order of the adapter protocol.
+_REFERENCES = {
+    "execution": ("executionId", "module", "target"),
+    "input": ("inputId",),
+    "asset": ("assetId", "name", "totalCount", "totalSize"),
+    "fragment": ("format", "blobKey", "size", "metadata"),
+}
+
+
+def send(mesh: Mesh, workspace: str, value: object, source: str) -> list[str]:
+    """An argument for a submission. source begins the sentence that refuses what cannot be sent."""
+    keep = functools.cache(lambda path: _upload_file(mesh, workspace, path))
+    with tempfile.TemporaryDirectory(prefix="coflux-") as directory, _files.passing(keep):
+        wire = _codec.serialize(value, directory, source=source, keyed=True, canonical=True)
+        document: dict[str, object] = {"exact": wire.get("exact", ""), "cacheKey": wire.get("key", "")}
+        if "canonical" in wire:
+            document["canonicalKey"] = wire["canonical"]
+        if wire["type"] == "file":
+            document.update(key=_upload(mesh, str(wire["path"])), size=os.path.getsize(str(wire["path"])))
+        else:
+            document["data"] = wire["value"]
+        references = []
+        for kind, *parts in wire["references"]:  # type: ignore[attr-defined]
+            if kind == "fragment":
+                parts[1] = _upload(mesh, parts[1])
+            elif str(parts[0]).startswith("local:"):
+                instead = "the bytes of its files" if kind == "asset" else "its result()"
+                raise TypeError(f"{source} something that exists in this process alone, the {kind} {parts[0]}: pass {instead}")
+            references.append({"type": kind, **dict(zip(_REFERENCES[kind], parts))})
+        document["references"] = references
+        return ["value", _json.dumps(document).decode()]
+
+
+def _upload_file(mesh: Mesh, workspace: str, path: pathlib.Path) -> Asset:
+    query = urllib.parse.urlencode({"workspaceId": workspace, "name": path.name}, errors="surrogateescape")
+    return Asset(mesh.ask("PUT", f"/api/upload_file?{query}", file=str(path))["asset"], AssetMetadata(path.name, 1, path.stat().st_size))
+
+
+def names_path(value: object) -> bool:
+    """Whether an argument may be meant as a file, or as a list of files."""
+    first = value[0] if isinstance(value, (list, tuple)) and value else value
+    return isinstance(first, os.PathLike) and not isinstance(first, _files.File) or isinstance(first, str) and os.path.isfile(first[:4096])
+
+
+def with_files(value: Any, schema: dict[str, Any]) -> Any:
+    """The argument with a File for each path that is given where the schema of its parameter takes a file."""
+    for each in schema.get("anyOf", [schema]):
+        if each.get("title") == "a file" and isinstance(value, (str, os.PathLike)):
+            return _files.File(value)
+        if each.get("items") and type(value) in (list, tuple):
+            return type(value)(with_files(item, each["items"]) for item in value)
+    return value
+
+
+def _upload(mesh: Mesh, path: str) -> str:
+    digest = hashlib.sha256()
+    with open(path, "rb") as file:
+        while chunk := file.read(1 << 20):
+            digest.update(chunk)
+    mesh.ask("PUT", f"/blobs/{digest.hexdigest()}", file=path)
+    return digest.hexdigest()
+
+
+def receive(mesh: Mesh, run: dict[str, Any], workspace: str) -> Any:
+    """The value of a run that has ended with one."""
+    document = run["result"]["value"]
+    _note_streams(mesh, workspace, document.get("data"))
+    return _value(mesh, document, run.get("exact"))
+
+
+def _value(mesh: Mesh, document: dict[str, Any], exact: str | None) -> Any:
+    with tempfile.TemporaryDirectory(prefix="coflux-") as directory:
+
+        def download(key: str) -> str:
+            path = os.path.join(directory, key)
+            mesh.ask("GET", f"/blobs/{key}", to=path)
+            return path
+
+        wire = {"type": "inline", "value": document.get("data"), "references": _references(mesh, document["references"], download)}
+        if exact:
+            wire["exact"] = exact
+        elif document["type"] == "blob":
+            wire.update(type="file", path=download(document["key"]))
+        return _codec.deserialize(wire)
+
+
+def _references(mesh: Mesh, documents: list[dict[str, Any]], download: Callable[[str], str]) -> list[list[Any]]:
+    references = []
+    for document in documents:
+        document = {**document, **document.get("asset", {})}
+        if document["type"] == "fragment":
+            document["blobKey"] = download(document["blobKey"])
+        elif document["type"] == "asset":
+            _local.context.elsewhere[document["assetId"]] = mesh
+        references.append([document["type"], *(document.get(name) for name in _REFERENCES[document["type"]])])
+    return references
+
+
+def _note_streams(mesh: Mesh, workspace: str, data: Any) -> None:
+    """Has this process know where it can read the streams of a value."""
+    if isinstance(data, dict) and data.get("type") == "stream":
+        _local.context.streams[data["id"]] = lambda *part: _items(mesh, workspace, data["id"], *part)
+    elif isinstance(data, (dict, list)):
+        for part in data.values() if isinstance(data, dict) else data:
+            _note_streams(mesh, workspace, part)
+
+
+def _items(mesh: Mesh, workspace: str, stream: str, start: int, stop: int | None, step: int) -> Iterator[Any]:
+    """The items of a part of a stream, as they come."""
+    position = start
+
+    def ask(wait: float) -> Any:
+        query = {"workspaceId": workspace, "streamId": stream, "from": position, "timeoutMs": int(wait * 1000)}
+        return mesh.ask("GET", f"/api/read_stream?{urllib.parse.urlencode(query)}", wait=wait)
+
+    over = threading.Event()
+    threading.Thread(target=_stay, args=(over, ask), name=f"reads {stream}", daemon=True).start()
+    try:
+        while stop is None or position < stop:
+            page = ask(WAIT)
+            end = page["ended"]
+            if end is not None:
+                if end["reason"] == "complete":
+                    return
+                error = end["error"]
+                if error is None or end["reason"] != "errored":
+                    raise _errors.closed(end["reason"], error)
+                raise _errors.rebuild(error["type"], error["message"], end.get("exact"), _traceback(error["frames"]), end.get("where", ""))
+            for item in page["items"][::step]:
+                if stop is None or position < stop:
+                    yield _value(mesh, item["value"], item.get("exact"))
+                    position += step
+    finally:
+        over.set()
+
+
+def _stay(over: threading.Event, ask: Callable[[float], Any]) -> None:
+    """Says from time to time that a stream has a reader. The program may work on an item for long, and a stream without readers ends."""
+    while not over.wait(PRESENT):
+        try:
+            ask(0)
+        except Exception:
+            pass  # the loop gets it, too
+
+
+def failure(run: dict[str, Any]) -> BaseException | None:
+    """The exception that a run has ended with, as a task that waits for it would see it."""
+    result = run["result"]
+    if result["type"] == "value":
+        return None
+    if result["type"] != "error":
+        return _errors.terminated(result["type"], None if result["type"] == "cancelled" else result.get("reason"))
+    error = result["error"]
+    return _errors.rebuild(error["type"], error["message"], run.get("exact"), _traceback(error["frames"]), run.get("where", ""))
+
+
+def _traceback(frames: list[dict[str, Any]]) -> str:
+    """As Python prints it. A frame without a file is a line of text."""
+    lines = []
+    for frame in frames:
+        file, name, code = frame["file"], frame["name"] or "", frame["code"] or ""
+        lines.append(f'  File "{file}", line {frame["line"]}, in {name}\n')
+        lines += [f"    {line}\n" for line in code.strip().splitlines()]
+    return "".join(lines)

@@ -1,0 +1,1 @@
+"""Snapshots, hashes and import hooks for the user's code."""

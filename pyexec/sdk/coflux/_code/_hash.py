@@ -1,0 +1,170 @@
+"""A digest of a function's code and of all that it reaches in the user's own modules, for Cache(code=True).
+
+It is of compiled code, so comments, formatting and line numbers do not count. Functions of installed packages and of Python count by name. Global
+values count if they are numbers, texts, or collections of them. Modules that functions import when they run may not be imported here, so these
+count as a whole, as the snapshot has them.
+"""
+
+from __future__ import annotations
+
+import enum
+import os
+import sys
+
+from types import CodeType, FunctionType, ModuleType
+
+from coflux._code import _snapshot
+from coflux._package import ROOT, stable_name
+from coflux._parameters import unwrapped
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from typing import Any
+
+_LIBRARY = os.path.join(os.path.dirname(os.__file__), "")
+_PLAIN = (bool, int, float, complex, str, bytes, slice, type(None), type(...), os.PathLike)
+_MOST = 1000  # of larger collections only the size counts: they are data
+
+_digests: dict[Any, str] = {}
+
+
+def digest(fn: Any) -> str:
+    if fn not in _digests:
+        import hashlib
+
+        reach = _Reach()
+        reach.visit(fn)
+        _digests[fn] = hashlib.sha256("\n".join(reach.lines).encode("utf-8", "surrogatepass")).hexdigest()[:16]
+    return _digests[fn]
+
+
+class _Reach:
+    def __init__(self) -> None:
+        self.lines: list[str] = []
+        self._seen: dict[Any, Any] = {}  # by id or name; what it holds stays alive, so that no id comes twice
+        self._root = os.environ.get("COFLUX_DEPLOYED") or "\0"  # differs between nodes and versions
+
+    def visit(self, value: Any) -> None:
+        if isinstance(value, _PLAIN) or isinstance(type(value), enum.EnumMeta):
+            self.lines.append(repr(value).replace(self._root, ""))
+            return
+        if id(value) in self._seen:
+            self.lines.append("again")
+            return
+        self._seen[id(value)] = value
+        if isinstance(value, (list, tuple, set, frozenset, dict)):
+            self._collection(value)
+        elif isinstance(value, CodeType):
+            self._code(value)
+        elif isinstance(value, FunctionType):
+            self._function(value)
+        elif isinstance(value, type):
+            self._class(value)
+        elif isinstance(value, property):
+            self.visit((value.fget, value.fset, value.fdel))
+        elif unwrapped(value) is not value:  # a target, a static method, what functools has wrapped
+            self.visit(value.__wrapped__)
+        elif type(value).__module__ == "re":
+            self.visit((value.pattern, value.flags))
+        elif type(value).__module__ == "functools" and hasattr(value, "func"):
+            self.visit((value.func, value.args, value.keywords))
+        elif not isinstance(value, ModuleType):
+            self.visit(type(value))
+            if _is_users(_file_of(type(value))):
+                self.visit(getattr(value, "__dict__", None))
+
+    def _collection(self, value: Any) -> None:
+        self.lines.append(f"{type(value).__name__} {len(value)}")
+        if len(value) > _MOST:
+            return
+        if isinstance(value, dict):
+            value = [part for item in value.items() for part in item]
+        elif isinstance(value, (set, frozenset)):  # their order differs between processes
+            value = sorted(value, key=repr)
+        for part in value:
+            self.visit(part)
+
+    def _function(self, fn: FunctionType) -> None:
+        code = fn.__code__
+        enclosed = []
+        for cell in fn.__closure__ or ():
+            try:
+                enclosed.append(cell.cell_contents)
+            except ValueError:
+                pass  # it is empty yet
+        if not _is_users(code.co_filename):
+            self.lines.append(stable_name(fn.__module__, fn.__qualname__))
+            for value in enclosed:
+                if callable(value):  # such as the user's function under contextlib.contextmanager
+                    self.visit(value)
+            return
+        self._code(code, fn.__doc__)
+        self.visit((fn.__defaults__, fn.__kwdefaults__))
+        for value in enclosed:
+            self.visit(value)
+        names = set(_names(code))
+        for name in sorted(names & fn.__globals__.keys()):
+            self._named(name, fn.__globals__[name], names)
+        self._late(code, fn.__globals__.get("__package__") or "")
+
+    def _named(self, name: str, value: Any, names: set[str]) -> None:
+        """A global, or what a function uses of a module."""
+        self.lines.append(name)
+        if not isinstance(value, ModuleType):
+            self.visit(value)
+        elif _is_users(getattr(value, "__file__", None) or "") and (value.__name__, frozenset(names)) not in self._seen:
+            self._seen[value.__name__, frozenset(names)] = None
+            for inner in sorted(names & vars(value).keys()):
+                self._named(inner, vars(value)[inner], names)
+
+    def _class(self, cls: type) -> None:
+        self.lines.append(stable_name(cls.__module__, cls.__qualname__))
+        if not _is_users(_file_of(cls)):
+            return
+        self.visit(cls.__bases__)
+        if isinstance(cls, enum.EnumMeta):
+            self.lines.append(repr(list(cls.__members__.values())))
+        for name, value in sorted(vars(cls).items()):
+            if callable(unwrapped(value)) or isinstance(value, property) or not name.startswith("__"):
+                self.lines.append(name)
+                self.visit(value)
+
+    def _code(self, code: CodeType, doc: str | None = None) -> None:
+        self.lines += [code.co_code.hex(), repr((code.co_names, code.co_varnames, code.co_freevars, code.co_argcount, code.co_kwonlyargcount))]
+        for constant in code.co_consts:
+            if isinstance(constant, CodeType):
+                self._code(constant)
+            elif doc is None or constant != doc:
+                self.visit(constant)
+
+    def _late(self, code: CodeType, package: str) -> None:
+        """The modules that the code imports when it runs."""
+        imported = {*_snapshot.imports(code)}
+        outer = {"", package, *imported, *(f"{package}.{name}" for name in imported)}
+        for name in sorted({f"{above}.{name}".strip(".") for above in outer for name in imported}):
+            if name not in self._seen and (found := _snapshot.recorded(name)) is not None:
+                self._seen[name] = None
+                inner, home = found
+                self.lines.append(name)
+                self._code(inner)
+                self._late(inner, home)
+
+
+def _names(code: CodeType) -> Iterator[str]:
+    yield from code.co_names
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _names(constant)
+
+
+def _file_of(cls: type) -> str:
+    return getattr(sys.modules.get(cls.__module__), "__file__", None) or ""
+
+
+def _is_users(file: str) -> bool:
+    if not file or file.startswith(("<", ROOT)):
+        return False
+    installed = f"{os.sep}site-packages{os.sep}" in file or f"{os.sep}dist-packages{os.sep}" in file
+    return not installed and not file.startswith(_LIBRARY)

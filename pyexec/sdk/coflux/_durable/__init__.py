@@ -1,0 +1,1 @@
+"""Records and replays what the steps of a durable run observe."""

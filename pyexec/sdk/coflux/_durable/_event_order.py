@@ -1,0 +1,278 @@
+"""Makes an asyncio event loop of a durable step see results and timers in a repeatable order.
+
+asyncio decides by what completes first. So each result is handed over alone, when the loop has
+nothing else to do, and the order is recorded wherever several things could have come next. On
+replay the recorded order is enforced: results wait for their turn, and timers fire early or are
+held back. A timer is left alone while no result is awaited, so tasks that call nothing run as usual.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextvars import Context as Variables
+from contextvars import copy_context
+from types import FrameType
+from typing import TYPE_CHECKING, Any
+
+from coflux import _context
+from coflux._durable import _replay
+
+if TYPE_CHECKING:
+    from coflux._durable._history import History, Observation
+
+# Seconds after which a recorded event is given up if nothing waits for it and others are ready.
+_STALL = 10.0
+# Iterations after which an event is handed over although the loop is still busy.
+_MAX_SPINS = 100
+# How many handles a suspended execution can wait for (scheduler/suspend.go).
+_MAX_HANDLES = 1000
+
+
+def waiting() -> AbstractContextManager[Wait | None]:
+    """Orders a wait of the running coroutine among the other events, if its loop has an Order."""
+    order = of(asyncio.get_running_loop())
+    return nullcontext() if order is None else order.waiting()
+
+
+def of(loop: asyncio.AbstractEventLoop) -> Order | None:
+    """Returns the Order of a loop, or None unless it runs the main thread of a durable step."""
+    context = _context.entered()
+    if context is None or context.history is None or not isinstance(loop, asyncio.BaseEventLoop):
+        return None
+    if threading.current_thread() is not threading.main_thread() or not context.speaks():
+        return None
+    order: Order | None = vars(loop).get("_coflux_order")
+    if order is None or order.history is not context.history:
+        order = vars(loop)["_coflux_order"] = Order(loop, context.history)
+    return order
+
+
+class _Event:
+    """A result that is awaited, or a timer."""
+
+    def __init__(self, kind: str) -> None:
+        self.kind = kind
+        self.name: str | None = None  # None until the id of the handle is known
+        self.variables = copy_context()
+        self.handle: asyncio.TimerHandle | None = None
+        self.deliver: Callable[[], object] = lambda: None
+
+
+class Wait(_Event):
+    """A coroutine's wait for something from outside."""
+
+    def __init__(self, order: Order) -> None:
+        super().__init__("result")
+        self._order = order
+        self.key: _context.Key | None = None  # of the handle
+        self.suspend_at: float | None = None  # inside suspense, on the monotonic clock
+        self.wake_at: float | None = None  # of a sleep that may give up the process
+        self.give_up: Callable[[], None] = lambda: None
+
+    def is_for(self, name: str) -> None:
+        self.name = name
+        self._order.register(self)
+
+    async def turn(self) -> None:
+        """Returns when the coroutine may see what it has waited for."""
+        future = self._order.loop.create_future()
+        self.deliver = lambda: future.done() or future.set_result(None)  # type: ignore[func-returns-value]
+        self._order.arrive(self)
+        await future
+
+
+class Order:
+    """Hands the events of one loop to its coroutines, one at a time."""
+
+    def __init__(self, loop: asyncio.BaseEventLoop, history: History) -> None:
+        self.loop, self.history = loop, history
+        self._waits: set[Wait] = set()
+        self._timers: dict[_Event, None] = {}
+        self._named: dict[tuple[str, str], list[_Event]] = {}  # oldest first
+        self._arrived: dict[_Event, None] = {}  # in order
+        self._scheduled = False
+        self._spins = 0
+        self._stall: asyncio.TimerHandle | None = None
+        self._suspense: asyncio.TimerHandle | None = None
+        self._diverged = False
+        self._ahead = 0.0  # seconds by which replayed timers have advanced the loop's clock
+        self._prune_at = 64
+
+    @contextmanager
+    def waiting(self) -> Iterator[Wait]:
+        wait = Wait(self)
+        self._waits.add(wait)
+        try:
+            yield wait
+        finally:
+            self._remove(wait)
+            self.schedule()
+
+    def timer(self, when: float, callback: Callable[..., object], args: tuple[Any, ...], variables: Variables | None) -> asyncio.TimerHandle:
+        timer = _Event("timer")
+        timer.name = _caller()
+        timer.deliver = lambda: self.loop.call_soon(callback, *args, context=variables or timer.variables)
+
+        def expire() -> None:
+            if self._waits or self._arrived:
+                self.arrive(timer)
+            else:
+                self._remove(timer)
+                callback(*args)
+
+        timer.handle = _replay.call_at(self.loop, when, expire, context=variables)
+        self._timers[timer] = None
+        if len(self._timers) > self._prune_at:
+            self._prune()
+        self.register(timer)
+        return timer.handle
+
+    def register(self, event: _Event) -> None:
+        assert event.name is not None
+        self._named.setdefault((event.kind, event.name), []).append(event)
+        self.schedule()
+
+    def arrive(self, event: _Event) -> None:
+        self._arrived[event] = None
+        self.schedule()
+
+    def schedule(self) -> None:
+        if not self._scheduled and (self._waits or self._arrived) and not self.loop.is_closed():
+            self._scheduled = True
+            self.loop.call_soon(self._step)
+
+    def _step(self) -> None:
+        self._scheduled = False
+        if getattr(self.loop, "_ready", None) and self._spins < _MAX_SPINS:
+            self._spins += 1
+            self.schedule()
+            return
+        self._spins = 0
+        while self._arrived and (oldest := next(iter(self._arrived))).handle is not None and oldest.handle.cancelled():
+            self._remove(oldest)
+        if self.history.events and self._waits and self._replay():
+            return
+        if self._arrived:
+            event = next(iter(self._arrived))
+            if self._is_contended():
+                event.variables.run(self.history.add, event.kind, self._key(event), int(event.kind == "timer"))
+            self._deliver(event)
+        else:
+            self._give_up_if_asleep()
+            self._suspend_if_due()
+
+    def _replay(self) -> bool:
+        """Follows the history. Returns False if it has nothing to say about the next event."""
+        events = self.history.events
+        while events:
+            event = self._find(events[0])
+            if event is not None:
+                if event.kind == "timer" or event in self._arrived:
+                    self._repeat(event)
+                return True
+            if not self._is_contended():
+                return False
+            if not self._arrived or any(wait.name is None for wait in self._waits):
+                return True
+            if not self._diverged:  # the function may be busy with I/O of its own
+                self._stall = self._stall or _replay.call_at(self.loop, self.loop.time() + _STALL, self._stalled)
+                return True
+            self.history.skip(events.popleft()["id"])
+        return False
+
+    def _repeat(self, event: _Event) -> None:
+        observation = self.history.events[0]
+        if observation.get("value", 0) > 1:
+            observation["value"] -= 1
+        else:
+            event.variables.run(self.history.made, self.history.events.popleft())
+        if event.handle is not None and (early := event.handle.when() - self.loop.time()) > 0:
+            self._ahead += early
+            self.loop.time = lambda: time.monotonic() + self._ahead  # type: ignore[method-assign]
+        self._deliver(event)
+
+    def _deliver(self, event: _Event) -> None:
+        if self._stall is not None:
+            self._stall.cancel()
+            self._stall = None
+        self._remove(event)
+        if event.handle is not None:
+            event.handle.cancel()
+        event.deliver()
+        self.schedule()
+
+    def _stalled(self) -> None:
+        self._diverged = True
+        self.schedule()
+
+    def _give_up_if_asleep(self) -> None:
+        """Gives up the process if nothing but the end of a long sleep can happen."""
+        if not self._waits or any(wait.wake_at is None for wait in self._waits):
+            return
+        self._prune()
+        sockets = len(self.loop._selector.get_map()) if hasattr(self.loop, "_selector") else 2  # one is the loop's own
+        if not self._timers and sockets <= 1:
+            min(self._waits, key=lambda wait: wait.wake_at or 0).give_up()
+
+    def _suspend_if_due(self) -> None:
+        """Gives up the process inside suspense, if nothing but the end of a handle can happen."""
+        if len(self._waits) > _MAX_HANDLES or any(wait.key is None for wait in self._waits):
+            return
+        due = min((wait.suspend_at for wait in self._waits if wait.suspend_at is not None), default=None)
+        self._prune()
+        if due is None or self._timers:
+            return
+        if self._suspense is not None:
+            self._suspense.cancel()
+        if (left := due - time.monotonic()) > 0:
+            self._suspense = _replay.call_at(self.loop, self.loop.time() + left, self.schedule)
+        else:
+            _context.current().suspend_until(sorted({wait.key for wait in self._waits if wait.key is not None}))
+
+    def _is_contended(self) -> bool:
+        if len(self._waits) == 1:
+            self._prune()
+        return len(self._waits) > 1 or bool(self._waits and self._timers)
+
+    def _key(self, event: _Event) -> str:
+        """Names an event by its handle or call site, and by its place among the pending ones there."""
+        return f"{event.name} {self._peers(event.kind, event.name or '').index(event)}"
+
+    def _find(self, observation: Observation) -> _Event | None:
+        name, _, index = observation["key"].rpartition(" ")
+        peers = self._peers(observation["kind"], name)
+        return peers[int(index)] if int(index) < len(peers) else None
+
+    def _peers(self, kind: str, name: str) -> list[_Event]:
+        return [each for each in self._named.get((kind, name), ()) if each.handle is None or not each.handle.cancelled()]
+
+    def _prune(self) -> None:
+        for timer in [each for each in self._timers if each.handle is not None and each.handle.cancelled()]:
+            self._remove(timer)
+        self._prune_at = 64 + 2 * len(self._timers)
+
+    def _remove(self, event: _Event) -> None:
+        if isinstance(event, Wait):
+            self._waits.discard(event)
+        self._timers.pop(event, None)
+        self._arrived.pop(event, None)
+        key = (event.kind, event.name or "")
+        if event in (peers := self._named.get(key, [])):
+            peers.remove(event)
+            if not peers:
+                del self._named[key]
+
+
+def _caller() -> str:
+    """Returns the name of the function that sets a timer, "-" for a task of asyncio's own."""
+    frame: FrameType | None = sys._getframe(3)
+    while frame is not None and (module := frame.f_globals.get("__name__", "")) != "asyncio.events":
+        if not module.startswith("asyncio."):
+            return frame.f_code.co_name
+        frame = frame.f_back
+    return "-"

@@ -1,0 +1,361 @@
+"""Records what a step of a durable run observes, and replays it when the step resumes.
+
+Observations are found by content, such as the id of a handle, so they survive reordering and code
+changes. They are sent ahead of the first request that they could influence, and share its commit.
+consensus/state/history.go describes the kinds.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+from _thread import RLock, _count, get_ident
+from collections import deque
+from contextvars import ContextVar
+
+from coflux._durable._stack import line_of, stack
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from types import FrameType
+    from typing import Any, TypeAlias
+
+    from coflux._context import Context, Key
+    from coflux._durable._iterations import Turns
+
+    Observation: TypeAlias = dict[str, Any]
+
+# The requests that act on what was observed.
+EFFECTS = frozenset(("submit_execution", "submit_input", "cancel", "label", "suspend"))
+
+# Starts the key of a sleep after which a checkpointed loop continues with its next turn.
+_LAST = "last "
+
+_USE_SLEEP = (
+    "suspend() at {} has restarted this function several times without a new call. It never returns: the function starts "
+    "again from its beginning. To wait and then continue on the next line, use coflux.sleep()."
+)
+
+_INFLATED = (
+    "A loop adds to the checkpoint {!r} and is replayed from its start, so the turns of earlier attempts count twice. "
+    "Use an ordinary variable: a replay fills it again."
+)
+
+# Whether the current call is for later items of a parallel map, whose timing is not replayed.
+continues_map = ContextVar("coflux_continues_map", default=False)
+
+# Whether this process has a checkpoint. Only then is it tracked where calls are made.
+uses_checkpoints = False
+
+
+class History:
+    """The observations of one execution. Any thread may use it."""
+
+    def __init__(self, context: Context, given: dict[str, Any], code: object) -> None:
+        self._context = context
+        self._code = code  # of the step's function
+        self._lock = RLock()
+        self._next_id: int = given["next_id"]
+        self._unsent: list[Observation] = []
+        self._recorded: dict[tuple[str, str], deque[Observation]] = {}
+        self._losers: set[str] = set()  # of the latest select, until something else is observed
+        self._unhandled: set[str] = set()  # failures that no call has reacted to
+        self._witnesses: dict[FrameType, list[str]] = {}  # the frames that saw them
+        self._called_since_failure = False
+        self._turns: Turns | None = None
+        self._thread, self._threads = get_ident(), _count()
+        self._requests = 0  # calls and prompts
+        self._expects_calls = bool(given.get("calls"))
+        self.events: deque[Observation] = deque()  # what the event loop replays, in order
+        self.strict: bool = given.get("strict", False)
+        self._suspensions: int = given.get("suspensions", 0)
+        self.maps: list[str] = []  # the targets of parallel maps that have not run to their end
+        self._wrote_checkpoint = False
+        self._steered: set[str] = set(given.get("steered", ()))  # checkpoints that earlier attempts completed turns with
+        self._recurrent: bool = given.get("recurrent", False)
+        self._rewound: set[str] = set()
+        for observation in given.get("observations", ()):
+            kind = observation["kind"]
+            if kind in ("result", "timer"):
+                self.events.append(observation)
+            else:
+                self._recorded.setdefault((kind, observation.get("call" if kind == "done" else "key", "")), deque()).append(observation)
+
+    # What the step observes.
+
+    def select(self, keys: list[Key], timeout_ms: int | None, cancel_remaining: bool) -> int | None:
+        """Returns the index of the first handle that is final, or of the one that was the first."""
+        context = self._context
+        with self._lock:
+            won = [(queue[0]["id"], index) for index, key in enumerate(keys) if (queue := self._recorded.get(("winner", key[1])))]
+            winner = min(won)[1] if won and len(keys) > 1 else None
+            if winner is not None:
+                self._replay("winner", keys[winner][1])
+        found = context.select(keys if winner is None else [keys[winner]], timeout_ms, True)
+        if found is None:
+            return None
+        if winner is None:
+            winner = found[0]
+            if len(keys) > 1:
+                self.add("winner", keys[winner][1])
+        losers = [key for key in keys if key != keys[winner] and key[0] == "execution"]
+        self._losers = {key[1] for key in losers}
+        if found[1]["status"] != "ok":
+            self.failed(keys[winner][1])
+        if cancel_remaining:  # after the winner is recorded: a replay would find the losers final too
+            self.cancelled(losers)
+            context.cancel(losers)
+        return winner
+
+    def poll(self, key: Key, timeout_ms: int) -> dict[str, Any] | None:
+        """Returns the outcome of a handle, or None if it has none in time or had none then."""
+        if self._replay("empty", key[1]):
+            return None
+        found = self._context.select([key], timeout_ms, False)
+        if found is None:
+            self.add("empty", key[1], 1)
+            return None
+        return found[1]
+
+    def failed(self, name: str, kind: str = "failure") -> None:
+        """Notes that the step has seen a handle or a stream fail."""
+        with self._lock:
+            if (kind, name) not in self._recorded:
+                self._recorded[kind, name] = deque()
+                self.add(kind, name)
+            else:
+                self._replay(kind, name)
+            if kind == "failure":
+                self._unhandled.add(name)
+                for frame in stack():
+                    self._witnesses.setdefault(frame, []).append(name)
+
+    def end(self, raised: bool) -> None:
+        """Prepares for a rerun, a retry or the next recurrence."""
+        with self._lock:
+            self._take_back_last_turn()
+            if self._recurrent and not raised:
+                self._start_over()
+            if raised and self._called_since_failure:
+                self._unsent += [{"kind": "uncaught", "key": name, "request": self._context.channel.next_request} for name in self._unhandled]
+                self.flush()
+
+    def _note_handling(self) -> None:
+        """Notes which failures a call may be a reaction to. Other threads and coroutines just go on."""
+        frames = stack()
+        if sys.exc_info()[0] is not None or any(frame.f_code is self._code for frame in frames):
+            self._unhandled.clear()
+            self._witnesses.clear()
+        for frame in frames:
+            self._unhandled.difference_update(self._witnesses.pop(frame, ()))
+        self._called_since_failure = bool(self._unhandled)
+
+    def cancelled(self, keys: list[Key]) -> None:
+        """Notes a cancellation. A rerun undoes it, unless it merely ended a race."""
+        losers = self._losers if sys.exc_info()[0] is None else ()
+        for kind, name in keys:
+            if kind == "execution":
+                self.failed(name, "loser" if name in losers else "failure")
+
+    def now(self) -> int:
+        """Returns the time in microseconds since 1970."""
+        found = self._replay("now", "") or self.add("now", "", time.time_ns() // 1000)
+        value: int = found["value"]
+        return value
+
+    def sleep(self, milliseconds: int, blocking: bool) -> Observation:
+        """Returns the observation whose value is the start of a sleep, in microseconds since 1970."""
+        with self._lock:
+            key = str(milliseconds)
+            if not self._recorded.get(("sleep", key)):  # the duration may be random, or the code new
+                others = [(queue[0]["id"], other) for (kind, other), queue in self._recorded.items() if kind == "sleep" and queue and other.isdigit()]
+                key = min(others)[1] if others else key
+            if found := self._replay("sleep", key):
+                return found
+            if blocking and (turns := self.turns) is not None and turns.is_turn_complete():
+                found = self._append("sleep", _LAST + key, time.time_ns() // 1000)
+                turns.until_next_checkpoint(found["id"])
+                return found
+            return self.add("sleep", key, time.time_ns() // 1000)
+
+    def unfinished_sleep(self) -> float:
+        """Returns the time until which a resumed loop waits before its next turn, or 0."""
+        last = [(key, each) for (kind, key), queue in self._recorded.items() if kind == "sleep" and key.startswith(_LAST) for each in queue]
+        for _, each in last:
+            self.get_turns().until_next_checkpoint(each["id"])
+        return max((each["value"] / 1e6 + int(key.removeprefix(_LAST)) / 1e3 for key, each in last), default=0)
+
+    def map_number(self, number: int) -> int:
+        """Returns the number of the next map, past those of completed turns."""
+        while ("done", f"map {number}") in self._recorded:
+            number += 1
+        if (turns := self.turns) is not None and turns.mapped(number):
+            self._unsent.append({"kind": "done", "call": f"map {number}", "checkpoint": turns.steering})
+        return number
+
+    def lost_variables(self) -> list[str]:
+        """Returns the variables that have collected the results of turns which are now skipped."""
+        return [key.removeprefix("variable ") for kind, key in self._recorded if kind == "done" and key.startswith("variable ")]
+
+    def add(self, kind: str, key: str, value: int = 0) -> Observation:
+        """Records a new observation. Empty polls and timers are counted while they repeat."""
+        with self._lock:
+            if kind != "loser":
+                self._losers = set()
+            if kind in ("empty", "timer"):
+                for earlier in reversed(self._unsent):
+                    if earlier["kind"] == kind and earlier["key"] == key:
+                        earlier["value"] += 1
+                        return earlier
+                    if kind == "timer" or earlier["kind"] != "empty":  # only polls have no order
+                        break
+            observation = self._append(kind, key, value)
+            self.made(observation)
+            return observation
+
+    def skip(self, number: int, checkpoint: str = "") -> None:
+        """Removes an observation from what later attempts replay."""
+        with self._lock:
+            self._unsent.append({"kind": "skip", "value": number, "checkpoint": checkpoint})
+
+    def made(self, observation: Observation) -> None:
+        """Notes that the code has come to an observation, new or replayed."""
+        if (turns := self.turns) is not None and turns.observed(observation["id"]):
+            self.skip(observation["id"], turns.steering)
+
+    def _append(self, kind: str, key: str, value: int) -> Observation:
+        observation = {"id": self._next_id, "kind": kind, "key": key, "value": value, "request": self._context.channel.next_request}
+        self._next_id += 1
+        self._unsent.append(observation)
+        return observation
+
+    def _replay(self, kind: str, key: str) -> Observation | None:
+        with self._lock:
+            queue = self._recorded.get((kind, key))
+            if not queue:
+                return None
+            if kind != "loser":
+                self._losers = set()
+            observation = queue[0]
+            if kind == "empty" and observation["value"] > 1:
+                observation["value"] -= 1
+            else:
+                self.made(queue.popleft())
+            return observation
+
+    # What the step does.
+
+    def request(self, method: str, params: dict[str, object]) -> int:
+        """Sends a request, behind the observations that it may depend on."""
+        with self._lock:
+            self._take_back_last_turn()
+            if method in EFFECTS:
+                self.flush()
+            elif method == "select" and params.get("timeout_ms") != 0 and self._unsent and self._unsent[-1]["kind"] not in ("empty", "timer"):
+                self.flush()  # the wait may be long
+            if method not in ("submit_execution", "submit_input"):
+                return self._context.channel.request(method, params)
+            self._requests += 1
+            if self._unhandled and "item" not in params:
+                self._note_handling()
+            if self._expects_calls and self.maps:
+                params["ahead"], params["continues_map"] = sorted({*self.maps}), continues_map.get()
+            if (turns := self.turns) is not None:
+                self._unsent += turns.call(params)
+                self.flush()
+            return self._context.channel.request(method, params)
+
+    def would_block(self) -> bool:
+        """Reports whether a call may be held, with no other thread to make the recorded ones."""
+        return self.strict and self._expects_calls and _count() <= self._threads
+
+    def is_worth_replaying(self) -> bool:
+        """Reports whether another attempt is cheap: each one stores a row for every call again."""
+        return self._requests * int(self._context.execution_id.rpartition(":")[2]) <= 100_000
+
+    def flush(self, checkpoints: dict[str, object] | None = None, done: list[Observation] | None = None) -> None:
+        """Sends the unsent observations, and commits checkpoints with what they have completed."""
+        with self._lock:
+            unsent, self._unsent = self._unsent, []
+            # The node holds checkpoints back to combine them, which must not delay observations.
+            for params, observations in (({}, unsent), (checkpoints or {}, done)):
+                if params or observations:
+                    self._context.channel.notify("checkpoint_update", {"execution_id": self._context.execution_id, **params, "observations": observations or []})
+
+    def read(self, name: str) -> None:
+        """Notes a read of a checkpoint, and objects if it uses a value that a replay has inflated."""
+        self.get_turns().read(name)
+        counted = self._recorded.get(("done", f"counter {name}"))
+        if counted and ("done", f"total {name}") not in self._recorded and [line_of(frame) for frame in stack()[:1]] != [counted[0]["key"]]:
+            counted.clear()
+            self.object_to(_INFLATED.format(name))
+
+    def object_to(self, problem: str) -> None:
+        """Fails a strict step, and warns about any other."""
+        if self.strict:
+            raise RuntimeError(problem)
+        self.flush({"warnings": [problem]})
+
+    def write(self, name: str, params: dict[str, object], unchanged: Callable[[], bool]) -> None:
+        """Sends a change of a checkpoint, with the records of what it completes."""
+        with self._lock:
+            turns = self.get_turns()
+            self._wrote_checkpoint = True
+            self._take_back_last_turn()
+            if name in turns.last_turn.taken_back:
+                self._redo_last_turn()
+            if turns.last_turn.write(name, stack()):
+                params["remember"] = True
+            self.flush(params, turns.write(name, unchanged))
+
+    def _take_back_last_turn(self) -> None:
+        if self._turns is not None and (names := self._turns.last_turn.take_back()):
+            self.flush({"take_back": names}, [{"kind": "undo"}])
+
+    def _redo_last_turn(self) -> None:
+        if self._turns is not None and (names := self._turns.last_turn.taken_back):
+            self._turns.last_turn.taken_back = []
+            self.flush({"take_back": names}, [{"kind": "redo"}])
+
+    def rewinds(self, name: str, is_initial: Callable[[], bool]) -> bool:
+        """Reports whether a checkpoint is kept in memory only, because a write has put it back to its start.
+
+        A resumed function would then run its finished loop again. So the checkpoint is dropped with
+        all that it has completed, and a replay goes through every turn and finds its calls.
+        """
+        with self._lock:
+            turns = self.get_turns()
+            if name not in self._rewound and (name in self._steered or turns.has_completed(name)) and is_initial() and not turns.is_in_loop(name):
+                names = turns.rewind(name)
+                self._rewound |= names
+                self.flush({"reset": sorted(names)}, [{"kind": "rewind", "checkpoint": name}])
+            return name in self._rewound
+
+    def _start_over(self) -> None:
+        """Stores the checkpoints as the function has set them, for an attempt that is no replay."""
+        from coflux import _checkpoints
+
+        self._redo_last_turn()
+        _checkpoints.resend(self._rewound)
+
+    def suspending(self, caller: FrameType) -> None:
+        """Warns about a suspend() that has ended several attempts in a row that got no further."""
+        self._take_back_last_turn()
+        self._start_over()
+        if self._suspensions == 3 and (self._rewound or not self._wrote_checkpoint):
+            place = f"{os.path.basename(caller.f_code.co_filename)}, line {caller.f_lineno}"
+            self.flush({"warnings": [_USE_SLEEP.format(place)]})
+
+    @property
+    def turns(self) -> Turns | None:
+        return self.get_turns() if uses_checkpoints else None
+
+    def get_turns(self) -> Turns:
+        if self._turns is None:
+            from coflux._durable._iterations import Turns
+
+            self._turns = Turns(self._context.channel, self._thread)
+        return self._turns

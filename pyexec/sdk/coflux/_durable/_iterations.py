@@ -1,0 +1,308 @@
+"""Finds the calls and observations that a checkpoint completes.
+
+A resumed loop skips the turns that its checkpoint has counted. Their calls must then not answer
+equal calls of later turns, while a call ahead of the loop must still be found. So each event is
+noted with the line that every frame was at, and _loops says which lines a write completes.
+"""
+
+from __future__ import annotations
+
+import contextvars
+from _thread import RLock, get_ident
+
+from coflux._durable._last_iteration import LastTurn
+from coflux._durable._stack import Snapshot, line_of, stack
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from types import CodeType, FrameType
+    from typing import Any
+
+    from coflux._channel import Channel
+    from coflux._durable._loops import Block
+
+_GENERATOR = 0x220  # inspect.CO_GENERATOR and CO_ASYNC_GENERATOR
+
+# Where each checkpoint was last read. An asyncio task inherits that from its creator, because its
+# own stack does not show the loop that it belongs to.
+_readers: contextvars.ContextVar[dict[str, Snapshot]] = contextvars.ContextVar("coflux_readers")
+
+# The loops over streams that the code is in. Other asyncio tasks do not belong to their turns.
+_collecting: contextvars.ContextVar[set[object]] = contextvars.ContextVar("coflux_collecting")
+
+
+class Event:
+    """A call by the number of its request, a map by its own number, or an observation by its id."""
+
+    __slots__ = ("kind", "number", "site", "caller", "done", "bound", "seen")
+
+    def __init__(self, kind: str, number: int, site: str = "", caller: int = 0) -> None:
+        self.kind, self.number, self.site = kind, number, site
+        self.caller = caller  # the id of the frame that made the call itself
+        self.done = False
+        self.bound = False  # to its call site
+        self.seen = False  # by a write in a loop further in
+
+
+class Turns:
+    """The events of one execution that no checkpoint has completed yet."""
+
+    def __init__(self, channel: Channel, thread: int) -> None:
+        self._channel = channel
+        self._lock = RLock()
+        self._thread = thread  # that runs the function
+        self._events: dict[tuple[int, CodeType], dict[int, list[Event]]] = {}  # by frame and line
+        # By code and checkpoint: the lines that read it, each with the function it called for that.
+        self._reads: dict[tuple[CodeType, str], set[tuple[int, CodeType | None]]] = {}
+        self._call_lines: dict[CodeType, set[int]] = {}  # the lines that have made calls
+        self._latest_readers: dict[str, Snapshot] = {}  # for threads, which inherit nothing
+        self._restarts: dict[tuple[CodeType, int], bool] = {}  # by write: it marks the start of a turn
+        self._tails: dict[FrameType, Block] = {}  # the blocks whose checkpoint is set for this turn
+        self.steering = ""  # the checkpoint that has completed a turn last
+        self._companions: dict[str, set[str]] = {}  # by such a checkpoint: those set in its turns
+        self._since_read: list[Event] = []  # calls that a condition on a checkpoint may skip
+        self._fragile = False  # a loop has state that a replay might lose
+        self._expiring: list[Event] = []  # sleeps that the next completed turn drops
+        self._called = False  # since the last write
+        self._unsettled: set[str] = set()  # checkpoints that a replay would read changed, and change again
+        self._collected: set[str] = set()  # variables that a replay would lose
+        self._counters: dict[str, bool] = {}  # by checkpoint that a loop adds to: a replay adds again
+        self.last_turn = LastTurn()
+        self._collectors: dict[object, list[Event]] = {}  # by loop over a stream, which knows its turns
+
+    def call(self, params: dict[str, object]) -> list[dict[str, Any]]:
+        """Notes the call or prompt that is sent next, and returns the records to send ahead of it."""
+        frames, number = stack(), self._channel.next_request
+        params["site"] = site = " ".join(map(line_of, frames[:3])) or "?"
+        for frame in self._with_readers(frames):
+            self._call_lines.setdefault(frame.f_code, set()).add(frame.f_lineno)
+        event = Event("call", number, site, id(frames[0]) if frames else 0)
+        tail = self._note(event, frames)
+        if tail is None:
+            self._called = True
+            if self._latest_readers and get_ident() == self._thread:
+                self._since_read.append(event)
+            return []
+        if tail:
+            params["done"] = self.steering
+        return [{"kind": "checkpoint", "request": number + 1}]  # a resumed function may skip it
+
+    def observed(self, number: int) -> bool:
+        """Notes an observation, and reports whether its turn is already complete."""
+        return bool(self._note(Event("observation", number), stack()))
+
+    def mapped(self, number: int) -> bool:
+        """Notes a map, and reports whether its turn is already complete."""
+        return bool(self._note(Event("map", number), stack()))
+
+    def is_turn_complete(self) -> bool:
+        """Reports whether the code is behind the write that completed the current turn."""
+        return any(block.certain or not block.loop for _, block in self._current_tails(stack()))
+
+    def is_safe_to_replay(self) -> bool:
+        """Reports whether a replay would neither skip the rest of this turn nor have other values."""
+        frames = stack()
+        tails = self._current_tails(self._with_readers(frames))
+        return not self._unsettled and not self._fragile and all(frame in frames[:1] and frame.f_lineno >= block.final for frame, block in tails)
+
+    def until_next_checkpoint(self, number: int) -> None:
+        """Drops an observation with the next turn that is completed."""
+        self._expiring.append(Event("observation", number))
+
+    def enter(self, owner: object) -> None:
+        """Notes that the current thread or asyncio task runs the body of a loop over a stream."""
+        _collecting.set({owner, *(each for each in _collecting.get(()) if each in self._collectors)})
+
+    def collect(self, owner: object) -> list[Event]:
+        """Returns a list that gets the events of a loop over a stream until stop_collecting."""
+        self.enter(owner)
+        with self._lock:
+            return self._collectors.setdefault(owner, [])
+
+    def stop_collecting(self, owner: object) -> None:
+        with self._lock:
+            self._collectors.pop(owner, None)
+
+    def read(self, name: str) -> None:
+        frames = stack()
+        with self._lock:
+            self._current_tails(frames)
+            self.last_turn.advance()
+            for frame, callee in zip(frames, [None, *frames]):
+                self._reads.setdefault((frame.f_code, name), set()).add((frame.f_lineno, callee.f_code if callee else None))
+            self._latest_readers[name] = snapshot = Snapshot(frames)
+        _readers.set({**_readers.get({}), name: snapshot})
+
+    def write(self, name: str, unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
+        """Returns the records to commit with a write of a checkpoint."""
+        records: list[dict[str, Any]] = []
+        with self._lock:
+            blocks = self._blocks(name)
+            loops = [(frame, block) for frame, block in blocks if block.certain and block.loop]
+            if name in self._latest_readers and not self.is_turn_complete():
+                self._unsettled.add(name)
+            for frame, block in blocks:
+                if not block.certain and not block.loop and loops and frame is loops[0][0]:
+                    continue  # a guard of the function says nothing about the turns of its loop
+                records += self._complete_block(frame, block, loops, unchanged) + self._note_state(name, frame, block)
+            records += [] if blocks else self._note_counter(name)
+            if self._call_lines and (ending := next((each for each in loops if each[1].tests_last), None)):
+                self.last_turn.completed(*ending)
+                records.insert(0, {"kind": "turn"})
+            # Other calls may be skipped as well, so only their own call site finds them again.
+            records += [{"kind": "site", "value": call.number, "key": call.site} for call in self._since_read if not call.done and not call.bound]
+            self._since_read = []
+            return [{**record, "checkpoint": name} for record in records + self.finish([])]
+
+    def is_in_loop(self, name: str) -> bool:
+        """Reports whether the code is in a loop that this or another checkpoint controls."""
+        return any(block.certain and block.loop for each in {name, *self._latest_readers} for _, block in self._blocks(each))
+
+    def rewind(self, name: str) -> set[str]:
+        """Returns the checkpoints that belong to the turns of one, which no longer completes any."""
+        self.last_turn = LastTurn()
+        self._tails.clear()
+        return self._companions.pop(name, {name})
+
+    def has_completed(self, name: str) -> bool:
+        return name in self._companions and bool(self._call_lines)
+
+    def finish(self, events: list[Event]) -> list[dict[str, Any]]:
+        """Returns the records to commit with a write that completes these events."""
+        records = _complete(events)
+        if self._called:
+            self._called = False
+            records.append({"kind": "checkpoint", "request": self._channel.next_request})
+        return records
+
+    def _blocks(self, name: str) -> list[tuple[FrameType, Block]]:
+        """Returns the blocks around a write that its checkpoint controls, the innermost first."""
+        from coflux._durable import _loops
+
+        found: list[tuple[FrameType, Block]] = []
+        frames, inherited = stack(), False
+        for frame, callee in reversed(list(zip(frames, [None, *frames]))):
+            reads = self._reads.get((frame.f_code, name), set())
+            if reads or inherited or callee is None:
+                # What the callee reads by itself does not come through its arguments.
+                own = frozenset(line for line, through in reads if callee is None or through is not callee.f_code)
+                calls = frozenset(self._call_lines.get(frame.f_code, ()))
+                blocks, inherited = _loops.blocks(frame.f_code, frame.f_lineno, frozenset(line for line, _ in reads), own, calls, inherited)
+                found += [(frame, block) for block in blocks]
+        return found[::-1]
+
+    def _lines(self, frame: FrameType) -> dict[int, list[Event]]:
+        return self._events.get((id(frame), frame.f_code), {})
+
+    def _take(self, frame: FrameType, block: Block, indexed: frozenset[int] = frozenset()) -> list[Event]:
+        """Removes the events of a block, and returns them without the calls at indexed lines."""
+        lines = self._lines(frame)
+        inside = [line for line in lines if block.first <= line <= block.last]
+        return [event for line in inside for event in lines.pop(line) if not event.done and not (line in indexed and event.caller == id(frame))]
+
+    def _complete_block(self, frame: FrameType, block: Block, loops: list[tuple[FrameType, Block]], unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
+        """Completes the events of a block. loops are the certain ones around the write, the innermost first."""
+        if not block.certain:
+            events = self._take(frame, block)
+            self._tails.setdefault(frame, block)
+            for event in events:
+                event.bound = True
+            calls = [{"kind": "done", "value": event.number, "key": event.site} for event in events if event.kind == "call"]
+            return calls + _complete([event for event in events if event.kind != "call" and not block.loop])
+        if not block.loop or block is loops[0][1]:
+            return self._complete_turn(frame, block, block.indexed if len(loops) == 1 else frozenset(), unchanged)
+        if loops[0][0].f_code.co_flags & _GENERATOR:  # each of its turns is one of this loop too
+            ahead = {event for events in self._lines(loops[0][0]).values() for event in events}
+            return _complete([event for event in self._take(frame, block) if event not in ahead])
+        return _complete_earlier_turns(self._lines(frame), block, frame.f_lineno)
+
+    def _note_state(self, name: str, frame: FrameType, block: Block) -> list[dict[str, Any]]:
+        """Notes which checkpoints and variables belong to a block that a resumed function skips."""
+        if not block.certain and block.loop:
+            return []
+        written = self.last_turn.written_in(frame, block)
+        self._unsettled.difference_update(written)
+        self._fragile = self._fragile or block.fragile
+        if not block.certain:
+            return []
+        self.steering = name
+        self._companions.setdefault(name, {name}).update(written)
+        # These totals turn out to belong to skipped turns. A key drops a record if the code changes.
+        calls = [f"total {each}" for each in written if self._counters.get(each)]
+        self._counters.update(dict.fromkeys(written, False))
+        if block.collects and self._call_lines and block.collects not in self._collected:
+            self._collected.add(block.collects)
+            calls.append(f"variable {block.collects}")
+        return [{"kind": "done", "call": call, "key": "-"} for call in calls]
+
+    def _note_counter(self, name: str) -> list[dict[str, Any]]:
+        """Returns a record, once, if a replay would add to a checkpoint a second time."""
+        from coflux._durable import _loops
+
+        frames = stack()
+        if name in self._counters or not self._call_lines or not frames or not _loops.adds_in_a_loop(frames[0].f_code, frames[0].f_lineno):
+            return []
+        self._counters[name] = not self.is_in_loop(name) and not self._collectors
+        return [{"kind": "done", "call": f"counter {name}", "key": line_of(frames[0])}] if self._counters[name] else []
+
+    def _complete_turn(self, frame: FrameType, block: Block, indexed: frozenset[int], unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
+        # A loop that first stores where it is, unchanged at first, resumes with the same turn.
+        if (site := (frame.f_code, frame.f_lineno)) not in self._restarts:
+            self._restarts[site] = not any(block.first <= line <= block.last for line in self._lines(frame)) and unchanged()
+        if not self._restarts[site]:
+            self._tails[frame] = block
+        events, self._expiring = self._expiring + self._take(frame, block, indexed), []
+        return _complete(events)
+
+    def _note(self, event: Event, frames: list[FrameType]) -> bool | None:
+        """Returns whether the event's turn is certainly complete, or None if no write precedes it."""
+        with self._lock:
+            everywhere = self._with_readers(frames)
+            tails = self._current_tails(everywhere)
+            if any(block.certain or event.kind != "call" and not block.loop for _, block in tails):
+                return True
+            for frame in everywhere:
+                self._events.setdefault((id(frame), frame.f_code), {}).setdefault(frame.f_lineno, []).append(event)
+            for owner, events in self._collectors.items():
+                if owner in _collecting.get(()) or get_ident() != self._thread:
+                    events.append(event)
+            return False if tails else None
+
+    def _with_readers(self, frames: list[FrameType]) -> list[FrameType]:
+        readers = _readers.get({} if get_ident() == self._thread else self._latest_readers)
+        return list({*frames, *(frame for snapshot in list(readers.values()) for frame in snapshot.live())})
+
+    def _current_tails(self, frames: list[FrameType]) -> list[tuple[FrameType, Block]]:
+        with self._lock:
+            for frame in frames:
+                if frame in self._tails and frame.f_lineno not in self._tails[frame].tail:
+                    del self._tails[frame]  # the next turn has begun, or the block has ended
+            return [(frame, self._tails[frame]) for frame in frames if frame in self._tails]
+
+
+def _complete_earlier_turns(lines: dict[int, list[Event]], block: Block, current: int) -> list[dict[str, Any]]:
+    """Completes the events of an outer loop, except those that a resumed inner loop comes past."""
+    inside = [line for line in lines if block.first <= line <= block.last]
+    for line in inside:
+        lines[line] = [event for event in lines[line] if not event.done]
+    events = [(line, event) for line in inside for event in lines[line]]
+    wrapped = any(not event.seen for _, event in events)
+    records = _complete([event for line, event in events if line > current or event.seen and wrapped])
+    for _, event in events:
+        event.seen = True
+    return records
+
+
+def _complete(events: list[Event]) -> list[dict[str, Any]]:
+    records: list[dict[str, Any]] = []
+    for event in events:
+        if event.done:
+            continue
+        event.done = True
+        if event.kind == "map":
+            records.append({"kind": "done", "call": f"map {event.number}"})
+        else:
+            records.append({"kind": "done" if event.kind == "call" else "skip", "value": event.number})
+    return records

@@ -1,0 +1,60 @@
+"""Takes back the turn that has ended a checkpointed loop which tests at its end.
+
+A resumed `while True: ...; position.set(...); if last: break` would take one more turn. So once
+such a loop has ended, its checkpoints are stored as they were a turn earlier. A replay repeats
+that turn, finds its calls, and leaves the loop in the same way.
+"""
+
+from __future__ import annotations
+
+from coflux._durable._stack import Snapshot
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from types import FrameType
+
+    from coflux._durable._loops import Block
+
+
+class LastTurn:
+    """The writes of the current turn, and the loop that they may have ended."""
+
+    def __init__(self) -> None:
+        self._written: dict[str, dict[int, int]] = {}  # by checkpoint: the line of each frame
+        self._loop: tuple[Snapshot, int, Block] | None = None  # its frame, and the line of the write
+        self.taken_back: list[str] = []
+
+    def write(self, name: str, frames: list[FrameType]) -> bool:
+        """Notes a write, and reports whether the node has to remember the value that it replaces."""
+        self.advance(writing=True)
+        lines = {id(frame): frame.f_lineno for frame in frames}
+        repeated, self._written[name] = self._written.get(name) == lines, lines
+        return not repeated
+
+    def written_in(self, frame: FrameType, block: Block) -> list[str]:
+        return [name for name, lines in self._written.items() if block.first <= lines.get(id(frame), -1) <= block.last]
+
+    def completed(self, frame: FrameType, block: Block) -> None:
+        """Notes that the loop may end with the turn that a write has just completed."""
+        self._loop = Snapshot([frame]), frame.f_lineno, block
+
+    def advance(self, writing: bool = False) -> None:
+        """Forgets the turn if the next one has begun."""
+        if self._loop is not None:
+            where, line, block = self._loop
+            if any(block.first <= frame.f_lineno < line + writing for frame in where.live()):
+                self._loop = None
+                self._written.clear()
+
+    def take_back(self) -> list[str]:
+        """Returns the checkpoints to restore, once, if the loop has ended."""
+        self.advance()
+        if self._loop is None:
+            return []
+        where, _, block = self._loop
+        if any(block.first <= frame.f_lineno <= block.last for frame in where.live()):
+            return []
+        self._loop, self.taken_back = None, self.written_in(where.frames[0], block)
+        self._written.clear()
+        return self.taken_back

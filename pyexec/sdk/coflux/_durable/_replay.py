@@ -1,0 +1,69 @@
+"""Prepares an execution of a durable run for recording and replay."""
+
+from __future__ import annotations
+
+from coflux._durable._history import History
+from coflux._code._import_hooks import Watcher
+from coflux._parameters import unwrapped
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from asyncio import TimerHandle
+    from collections.abc import Callable
+    from types import ModuleType
+    from typing import Any
+
+    from coflux._context import Context
+    from coflux._target import Target
+
+_LOST_VARIABLE = (
+    "{} has resumed behind the turns of a loop that its checkpoint had completed, so the variable {!r} lacks what those turns collected. "
+    "Keep it in a checkpoint too, or remove the checkpoint: a durable workflow finds its calls without one."
+)
+
+_watcher: Watcher | None = None
+
+# asyncio's own BaseEventLoop.call_at, once it is replaced.
+call_at: Callable[..., TimerHandle]
+
+
+def begin(context: Context, target: Target[..., Any], given: dict[str, Any]) -> None:
+    """Gives the context its history. given is pyexec.History."""
+    if reason := given.get("unavailable"):
+        context.no_history = reason
+        if target.strict:
+            raise RuntimeError(f"strict=True cannot be enforced: {reason}")
+        return
+    context.history = history = History(context, given, getattr(unwrapped(target.fn), "__code__", None))
+    if context.is_workflow and history.strict != target.strict:
+        history.strict = target.strict
+        history.flush({"strict": target.strict})
+    for name in history.lost_variables():
+        history.object_to(_LOST_VARIABLE.format(target.name, name))
+    _watch_asyncio()
+    if end := history.unfinished_sleep():
+        from coflux import _time
+
+        _time.sleep_until(end)
+
+
+def _watch_asyncio() -> None:
+    """Hooks into asyncio before its first timer is set, without importing it."""
+    global _watcher
+    if _watcher is None:
+        _watcher = Watcher(["asyncio"], _hook_timers)
+
+
+def _hook_timers(_: str, asyncio: ModuleType) -> None:
+    """Routes the timers of event loops through _event_order."""
+    global call_at
+    call_at = asyncio.BaseEventLoop.call_at
+
+    def ordered(loop: Any, when: float, callback: Any, *args: Any, context: Any = None) -> Any:
+        from coflux._durable import _event_order
+
+        order = _event_order.of(loop)
+        return call_at(loop, when, callback, *args, context=context) if order is None else order.timer(when, callback, args, context)
+
+    asyncio.BaseEventLoop.call_at = ordered

@@ -1,0 +1,52 @@
+"""Finds the frames of the user's code."""
+
+from __future__ import annotations
+
+import sys
+from _thread import get_ident
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from types import FrameType
+    from typing import Any
+
+# The modules that call the user's code: this package, event loops and thread pools.
+_CALLERS = ("coflux._runtime._execute", "asyncio.events", "concurrent.futures.thread", "multiprocessing.pool", "threading")
+
+
+def stack() -> list[FrameType]:
+    """Returns the frames of the current thread's job or asyncio task, the innermost first."""
+    frames = []
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None and (module := str(frame.f_globals.get("__name__"))) not in _CALLERS:
+        if not module.startswith("coflux._") and not frame.f_code.co_filename.startswith("<frozen"):
+            frames.append(frame)
+        frame = frame.f_back
+    return frames
+
+
+def line_of(frame: FrameType) -> str:
+    return f"{frame.f_code.co_name}:{frame.f_lineno}"
+
+
+class Snapshot:
+    """The frames of a thread or asyncio task at one moment."""
+
+    def __init__(self, frames: list[FrameType]) -> None:
+        asyncio = sys.modules.get("asyncio")
+        self.frames, self._thread = frames, get_ident()
+        self._task = asyncio.current_task() if asyncio is not None and asyncio._get_running_loop() is not None else None
+
+    def live(self) -> list[FrameType]:
+        """Returns those whose functions have not returned yet."""
+        running = set()
+        frame = sys._current_frames().get(self._thread)
+        while frame is not None:
+            running.add(frame)
+            frame = frame.f_back
+        coroutine: Any = self._task and self._task.get_coro()
+        while hasattr(coroutine, "cr_frame"):
+            running.add(coroutine.cr_frame)
+            coroutine = coroutine.cr_await
+        return [frame for frame in self.frames if frame in running]

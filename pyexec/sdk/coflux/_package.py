@@ -1,0 +1,24 @@
+"""Where this package is, and where its names were in earlier versions."""
+
+import os
+
+# The directory of the package, with a trailing separator.
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "")
+
+# Stored pickles and Cache(code=True) hashes contain qualified names. For those that have moved
+# since version 0.1.0, this maps (former module, top-level name) to the current module.
+MOVED = {
+    ("coflux._client", "Client"): "coflux._client._client",
+    ("coflux._runs", "Run"): "coflux._client._runs",
+    ("coflux._mesh", "Refusal"): "coflux._client._transport",
+    ("coflux._output", "Output"): "coflux._runtime._output",
+    ("coflux._seeds", "Seeds"): "coflux._runtime._seeds",
+    ("coflux._script", "load"): "coflux._runtime._loader",
+    ("coflux._drafts", "_present"): "coflux._runtime._write_guard",
+}
+_FORMER = {(current, name): former for (former, name), current in MOVED.items()}
+
+
+def stable_name(module: str, qualname: str) -> str:
+    """Returns the qualified name of a class or function as version 0.1.0 had it."""
+    return f"{_FORMER.get((module, qualname.partition('.')[0]), module)}.{qualname}"

@@ -1,0 +1,1 @@
+"""The processes that a node starts: discovery, the fork server and executors."""

@@ -1,0 +1,258 @@
+"""An execution that makes several calls of its target, one after the other. map() and imap() send it when the calls are short.
+
+Its results are as if each call were a step. Each call has its own timeout, working directory, random numbers and context variables. Calls share no
+objects, because a function may change one that it has returned. A call that needs a step of its own, for a retry, a checkpoint or a suspension, is made
+again in one.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+from _contextvars import copy_context
+from _thread import allocate_lock, start_new_thread
+
+from coflux import _context, _errors, _target
+from coflux._runtime import _loader, _missing_paths, _shutdown
+from coflux._serialization import _encoder
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from typing import Any
+
+    from coflux._context import Context
+
+# A batch whose results take more bytes in memory than this makes no further call.
+LARGE = 32 << 20
+
+# How many bytes the items of a batch take in memory, about.
+BYTES = 1 << 20
+
+# How many handles, assets and streams may be among the items of a batch, or among its results: the mesh keeps each of them in its tables.
+REFERENCES = 256
+
+# Values of these types stay as they are, whatever a later call does.
+_FIXED = frozenset((str, int, float, bool, bytes, type(None)))
+
+
+def apart(target: _target.Target[..., Any]) -> str:
+    """Why each call of the target needs a step of its own; "" if one may make several."""
+    options = target.options
+    reasons = {
+        "it is a workflow": target.kind == "workflow",
+        "it is a stub": target.stub,
+        "it has yield": bool(getattr(getattr(target.fn, "__code__", None), "co_flags", 0) & 0x220),  # CO_GENERATOR, CO_ASYNC_GENERATOR
+        "it has the option wait": bool(options.wait),
+        "it has a cache": options.cache is not None,
+        "it has the option defer": options.defer is not None,
+        "it is recurrent": "recurrent" in options.flags,
+        "it has a delay": options.delay_ms > 0,
+        "it has a memo": bool(options.memo) or options.memo is None and _context.active() and _context.current().memo,
+        "it has a rate": any("rate" in bound for _, bound in target.shared),
+        "its concurrency depends on an argument": any("{" in name for name, _ in target.shared),
+        "it has a limit of processor time": "cpu" in target.limits,
+    }
+    return next((reason for reason, holds in reasons.items() if holds), "")
+
+
+def once_less(target: _target.Target[..., Any]) -> _target.Target[..., Any]:
+    """The target for a call that was made once already."""
+    from coflux._options import Retries
+
+    retries = target.options.retries
+    if retries is None:
+        return target
+    pause = target._with(delay=retries.backoff[0])
+    if retries.limit is None:
+        return pause
+    return pause._with(retries=Retries(retries.limit - 1, backoff=retries.backoff, when=retries.when))
+
+
+def weight(value: Any) -> int:
+    """How many bytes a value takes, about. Of a list or dict, the first parts count for all."""
+    if refers(value):
+        return BYTES // REFERENCES
+    size = sys.getsizeof(value)
+    if isinstance(value, (list, tuple, dict)) and value:
+        parts = list(value.values() if isinstance(value, dict) else value)
+        size += sum(map(sys.getsizeof, parts[:8])) * len(parts) // min(8, len(parts))
+    return size
+
+
+class Alone(BaseException):
+    """Ends a call that can only be made by a step of its own, because it suspends itself or has checkpoints."""
+
+
+def run(context: Context, target: _target.Target[..., Any], items: Sequence[Any], settings: dict[str, Any]) -> dict[str, object]:
+    """Makes the calls and gives the wire value of what came of them. With "seconds" in the settings, it begins no call after that time;
+    with "single", each item is the one argument of its call; "alone" lists the positions of items that it leaves to steps of their own.
+
+    What it returns names all results in order, and by position how the other calls have ended, in the form in which select gives outcomes.
+    """
+    context.together = True
+    calls = _Calls(context, target, settings.get("first", 0), settings.get("timeout"))
+    seconds, single = settings.get("seconds"), settings.get("single")
+    alone = settings.get("alone", ())
+    for position, packed in enumerate(items):
+        calls.make([packed] if single else packed, position in alone)
+        if seconds is not None and (time.monotonic() - calls.began >= seconds or calls.size > LARGE):
+            break
+    return calls.end()
+
+
+class _Calls:
+    def __init__(self, context: Context, target: _target.Target[..., Any], first: int, timeout: float | None) -> None:
+        self._context, self._target, self._first, self._timeout = context, target, first, timeout
+        self._results: list[object] = []
+        self._failures: dict[int, dict[str, Any]] = {}
+        self.size = 0  # of the results, in bytes, about
+        self._root = self._directory = os.getcwd()
+        self._clean: tuple[int, int] | None = None  # _standing of the empty directory
+        self._restore = _seeded()
+        self.began = time.monotonic()
+        self._turn = allocate_lock()  # held while a call begins or ends
+        self._over = allocate_lock()  # free when all calls are
+        self._over.acquire()
+        self._since: float | None = self.began  # when the present call began
+        if timeout:
+            start_new_thread(self._watch, ())
+
+    def make(self, packed: Sequence[Any], alone: bool) -> None:
+        """One call, which finds the process as it was before the first one, but for what the code itself keeps."""
+        self._tidy()
+        value, size, failure = None, 0, None
+        try:
+            if alone:
+                raise Alone
+            packed = [_separate(argument)[0] for argument in packed]
+            value = copy_context().run(_target.run, self._target.fn, *self._target.parameters.unpack(self._target.name, packed))
+            self._context.settle()
+            value, size = _separate(value)
+        except Alone:
+            failure = {"status": "alone"}
+        except BaseException as exc:
+            if os.getpid() != self._context.channel.pid:
+                raise
+            if not isinstance(exc, SystemExit) or exc.code or isinstance(exc, _errors.ExecutionError):
+                failure = self._failed(len(self._results), exc, _encoder.called(self._target.name, packed))
+        if os.getpid() != self._context.channel.pid:
+            _shutdown.leave()  # a process that user code forked has come to the end of the call: it is not the execution
+        if failure is not None:
+            self._context.abandon()
+        with self._turn:
+            if failure is not None:
+                self._failures[len(self._results)] = failure
+            self._results.append(value)
+            self._since = time.monotonic() if self._timeout else None
+        self.size += size
+
+    def end(self) -> dict[str, object]:
+        with self._turn:
+            self._since = None
+        self._over.release()
+        self._context.has_failed = bool(self._failures)
+        os.chdir(self._root)
+        return self._wire()
+
+    def _wire(self) -> dict[str, object]:
+        try:
+            return self._serialize()
+        except Exception:
+            for position, value in enumerate(self._results):
+                try:
+                    self._context.serialize(value, f"{self._target.name}() returned")
+                except Exception as exc:
+                    self._results[position], self._failures[position] = None, self._failed(position, exc)
+            return self._serialize()
+
+    def _serialize(self) -> dict[str, object]:
+        retried = self._target.options.retries is not None  # then a step of its own says what becomes of the item
+        self._context.failed_items = sum(
+            failure["status"] != "alone" and (not retried or failure["error"].get("retryable") is False) for failure in self._failures.values()
+        )
+        found = {"results": self._results, "failures": self._failures, "seconds": round(time.monotonic() - self.began, 6)}
+        return self._context.serialize(found, f"{self._target.name}() returned")
+
+    def _failed(self, position: int, exc: BaseException, call: str = "") -> dict[str, Any]:
+        from coflux._runtime import _execute
+
+        where = f"item {self._first + position}"
+        error = _execute.describe(exc, self._target)
+        if not self._failures:  # once is enough
+            self._context.explain(exc)
+        self._context.log(5, f"{where}{call and f', {call}'}: {error['type']}: {error['message']}", {})
+        return {"status": "error", "error": {**error, "where": f"{call or self._target.name}, {where}"}}
+
+    def _tidy(self) -> None:
+        """Gives the call an empty working directory, if the module has not chosen one, and the random numbers that the module has seeded."""
+        if _loader.directory():
+            os.chdir(_loader.directory())
+        elif self._clean is None or self._standing() != self._clean:
+            os.chdir(self._directory)
+            if _missing_paths.listdir():
+                self._directory = os.path.join(self._root, f"item-{self._first + len(self._results)}")
+                os.mkdir(self._directory)
+                os.chdir(self._directory)
+            self._clean = self._standing()
+        for restore in self._restore:
+            restore()
+
+    def _standing(self) -> tuple[int, int] | None:
+        """Changes with each change of the working directory. None if it was changed a moment ago, as the clock of files is coarse."""
+        try:
+            found = os.stat(".")
+        except OSError:  # it was removed
+            return None
+        return None if time.time_ns() - found.st_mtime_ns < 20_000_000 else (found.st_ino, found.st_mtime_ns)
+
+    def _watch(self) -> None:
+        """Ends the process when a call is over its time; the results that are there are kept."""
+        assert self._timeout is not None
+        while True:
+            with self._turn:
+                if self._since is None:
+                    return
+                left = self._since + self._timeout - time.monotonic()
+                if left <= 0:
+                    self._expire()
+            if self._over.acquire(timeout=left):
+                return
+
+    def _expire(self) -> None:
+        reason = f"{self._target.name} took longer than its timeout of {self._timeout:g}s"
+        self._failures[len(self._results)] = {"status": "timeout", "error": {"message": reason}}
+        self._results.append(None)
+        self._context.end("execution_result", {"result": self._wire()}, _shutdown.LEAST)
+        os._exit(0)
+
+
+def _separate(value: Any) -> tuple[Any, int]:
+    """The value, copied if another call could change it, and its size in bytes. Items may share objects, and functions return what they change later."""
+    if type(value) in _FIXED:
+        return value, sys.getsizeof(value)
+    if refers(value):
+        return value, LARGE // REFERENCES
+    from coflux._serialization import _fragments
+
+    try:
+        return _fragments.copied(value)
+    except Exception:  # what cannot be passed on is refused when the results are sent
+        return value, sys.getsizeof(value)
+
+
+def refers(value: object) -> bool:
+    return type(value).__module__.startswith("coflux.")
+
+
+def _seeded() -> list[Callable[[], object]]:
+    """What gives the generators that the import has seeded their state back."""
+    found: list[Callable[[], object]] = []
+    ahead = sys.modules.get("coflux._runtime._fork_safety")
+    for name in getattr(ahead, "_seeded", ()):
+        module: Any = sys.modules[name]
+        get, put = (module.getstate, module.setstate) if name == "random" else (module.get_state, module.set_state)
+        found.append(lambda put=put, state=get(): put(state))  # type: ignore[misc]
+    return found

@@ -1,0 +1,63 @@
+"""Imports what functions of the imported modules import when they run, if it may bring tasks.
+
+A node that serves a module serves the tasks that the module calls. It has to know them before the call, also those that are
+imported inside a function because they are heavy or because two modules need each other.
+"""
+
+from __future__ import annotations
+
+import ast
+import os
+import sys
+
+from collections.abc import Iterator
+
+from coflux._code._snapshot import Recorder
+
+
+def load(recorder: Recorder) -> None:
+    tried: set[str] = set()
+    while True:
+        recorder.finish()
+        names = _missing(recorder) - tried
+        if not names:
+            return
+        for name in sorted(names):
+            try:
+                __import__(name)
+            except (Exception, SystemExit) as exc:  # the function that imports it fails with the same error
+                print(f"Warning: Failed to import module {name}, which a function imports: {exc}", file=sys.stderr)
+        tried |= names
+
+
+def _missing(recorder: Recorder) -> set[str]:
+    """The modules of the search path that imported functions name and that import this package, themselves or through others."""
+    everywhere: dict[str, set[str]] = {}
+    wanted: set[str] = set()
+    for name, (_, package, number, _) in recorder.modules.items():
+        with open(os.path.join(recorder.directory, f"{number}.py"), "rb") as file:
+            tree = ast.parse(file.read())
+        home = name if package else name.rpartition(".")[0]
+        everywhere[name] = set(_named(tree, home))
+        if name in sys.modules:
+            for node in ast.walk(tree):
+                if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
+                    wanted.update(_named(node, home))
+    reaching = {"coflux"}
+    while more := {name for name, named in everywhere.items() if name not in reaching and named & reaching}:
+        reaching |= more
+    return {name for name in wanted & reaching if name in recorder.modules and name not in sys.modules}
+
+
+def _named(tree: ast.AST, home: str) -> Iterator[str]:
+    """What import statements name, in full. `from a import b` may mean the module a.b."""
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import):
+            for alias in node.names:
+                yield alias.name
+        elif isinstance(node, ast.ImportFrom):
+            outer = home.split(".")[: len(home.split(".")) - node.level + 1] if node.level else []
+            base = ".".join([*outer, *([node.module] if node.module else [])])
+            yield base
+            for alias in node.names:
+                yield f"{base}.{alias.name}"

@@ -1,0 +1,225 @@
+"""python -m coflux discover: prints the manifest of modules."""
+
+from __future__ import annotations
+
+import inspect
+import json
+import os
+import pkgutil
+import re
+import sys
+
+from types import FunctionType, ModuleType
+from typing import Any
+
+from coflux import _errors, _limits, _target
+from coflux._code import _snapshot
+from coflux._runtime import _deferred_imports, _error_hints, _install_hints, _loader, _seeds, _traceback, _write_guard
+from coflux._signatures import _schemas
+
+
+# How many of them are named at most.
+MOST_PLAIN = 1000
+
+
+def main(names: list[str]) -> int:
+    # The manifest must be alone on stdout, whatever the modules print while they are imported.
+    out = os.fdopen(os.dup(1), "w", encoding="utf-8")
+    os.dup2(2, 1)
+    recorder = None
+    if os.environ.get("COFLUX_SNAPSHOT"):
+        roots = os.environ.get("COFLUX_CODE_ROOTS", "").split(os.pathsep)
+        recorder = _snapshot.record(os.environ["COFLUX_SNAPSHOT"], [root for root in roots if root])
+        seeds = _seeds.Seeds()
+    errors: list[dict[str, Any]] = []
+    drafts = _write_guard.Drafts()
+    found = load(names, errors)
+    if recorder is not None:
+        _deferred_imports.load(recorder)
+    drafts.end()
+    # Whoever serves a module serves what it calls, so the targets of all modules that were imported belong to it.
+    targets = _target.importable() if found else []
+    manifest: dict[str, Any] = {"targets": [describe_target(target) for target in targets if not target.refusal]}
+    refused = [target.problem() for target in targets if target.refusal]
+    if refused:
+        manifest["refused"] = refused
+    plain = _plain(found)
+    if plain:
+        manifest["plain"] = plain
+    if errors:
+        manifest["errors"] = errors
+    if recorder is not None:
+        seeds.write(recorder.directory)
+        files = {entry[0] for entry in recorder.modules.values()}
+        files.update(error["file"] for error in errors if error.get("file"))
+        manifest["files"] = sorted(files)
+    try:
+        sys.stdout.flush()
+    except OSError:
+        pass
+    out.write(json.dumps(manifest) + "\n")
+    out.flush()
+    os._exit(0)  # threads that a module has started must not keep this process
+
+
+def load(names: list[str], errors: list[dict[str, Any]]) -> set[str]:
+    """Imports the modules, and those inside them when they are packages, each once. Returns those that could be imported."""
+    found: set[str] = set()
+    for name in names:
+        _load(name, found, errors)
+    return found
+
+
+def _load(name: str, found: set[str], errors: list[dict[str, Any]]) -> None:
+    if name in found:
+        return
+    try:
+        _loader.load(name)
+        module = sys.modules[name]
+    except (Exception, SystemExit) as exc:
+        print(f"Warning: Failed to import module {name}: {exc}", file=sys.stderr)
+        errors.append(_describe(name, exc))
+        return
+    found.add(name)
+    for inner in _inside(module):
+        if not inner.startswith("_"):
+            _load(f"{name}.{inner}", found, errors)
+
+
+def _inside(module: ModuleType) -> list[str]:
+    """The modules and packages in a package."""
+    path = list(getattr(module, "__path__", None) or [])
+    names = {info.name for info in pkgutil.iter_modules(path)}
+    if getattr(module, "__file__", None) is None:
+        # pkgutil passes over directories without an __init__.py. Where the package has none either, they are packages too.
+        for directory in path:
+            for entry in os.scandir(directory):
+                if entry.name.isidentifier() and entry.is_dir() and any(file.endswith(".py") for file in os.listdir(entry.path)):
+                    names.add(entry.name)
+    return sorted(names)
+
+
+def _plain(names: set[str]) -> list[str]:
+    """The functions of modules that are neither tasks nor workflows: the decorator of one may have been forgotten."""
+    found = []
+    for name in sorted(names):
+        for function, value in vars(sys.modules[name]).items():
+            if type(value) is FunctionType and value.__module__ == name and not function.startswith("_"):
+                found.append(f"{name}/{function}")
+    return found[:MOST_PLAIN]
+
+
+def _describe(name: str, exc: BaseException) -> dict[str, Any]:
+    described = {
+        "module": name,
+        "type": _errors.type_name(exc),
+        "message": str(exc) + _hint(name, exc),
+        "traceback": _traceback.text(exc),
+    }
+    if isinstance(exc, ModuleNotFoundError) and described["message"] == str(exc):
+        described["hint"] = _install_hints.hint(exc)
+    if isinstance(exc, SyntaxError) and exc.filename:
+        described["file"] = os.path.abspath(exc.filename)
+    return described
+
+
+def _hint(name: str, exc: BaseException) -> str:
+    """What to do about the name of a file, a module that is elsewhere, or an environment variable that is not there."""
+    if isinstance(exc, ModuleNotFoundError) and exc.name and f"{name}.".startswith(f"{exc.name}."):
+        if name.endswith(".py"):
+            return f": leave out .py, as in an import statement: {name[:-3]}"
+        if os.environ.get("COFLUX_DEPLOYED"):
+            return ": the project has no such module. Look at modules in [tool.coflux] of its pyproject.toml"
+        roots = os.environ.get("COFLUX_CODE_ROOTS", "").replace(os.pathsep, " or ")
+        return f": it is not in {roots}; name the directory that contains it with --path" if roots else ""
+    if not _error_hints.unset(exc):
+        return ""
+    return (
+        " is not set in the environment. Modules are imported without secrets: if it is one, name it in"
+        f" @task(secrets=({exc.args[0]!r},)) and read it inside of the function"
+    )
+
+
+def describe_target(target: _target.Target[..., Any]) -> dict[str, Any]:
+    described: dict[str, Any] = {
+        "module": target.module,
+        "name": target.name,
+        "type": target.kind,
+        "parameters": _parameters(target.fn),
+    }
+    options = target.wire()
+    if options.get("memo") is False:  # for calls; a manifest says what is on
+        del options["memo"]
+    described.update(options)
+    if target.limits:
+        described["limits"] = target.limits
+    if target.shared:
+        described["concurrency"] = [_shared(name, bound, described["parameters"]) for name, bound in target.shared]
+    if target.needs:
+        described["needs"] = target.needs
+    if target.reuse:
+        described["reuse_process"] = target.reuse
+    if target.secrets:
+        described["secrets"] = target.secrets
+    if target.schedule:
+        described["schedule"] = target.schedule
+    if target.on is not None:
+        described["trigger"] = target.on.wire(target)
+    if target.watch:
+        described["watch"] = target.watch
+    if target.share:
+        described["share"] = target.share
+    text = inspect.getdoc(target.fn)
+    if text:
+        described["instruction"] = text[:5000]
+    return described
+
+
+def _shared(name: str, bound: dict[str, object], parameters: list[dict[str, Any]]) -> dict[str, Any]:
+    indexes = {parameter["name"]: index for index, parameter in enumerate(parameters)}
+    used = [indexes[parameter] for parameter in _limits.placeholders("", name)]
+    return {"name": name, **bound, "params": [{"index": index, "default": parameters[index]["default"] or ""} for index in used]}
+
+
+def _signature(fn: Any) -> inspect.Signature:
+    if sys.version_info >= (3, 14):
+        import annotationlib
+
+        # As they are written: evaluating annotations that name something unknown would raise.
+        return inspect.signature(fn, annotation_format=annotationlib.Format.STRING)
+    return inspect.signature(fn)
+
+
+def _parameters(fn: Any) -> list[dict[str, Any]]:
+    described = [_parameter(parameter) for parameter in _signature(fn).parameters.values()]
+    schemas = _schemas.schemas(fn)
+    return [{**each, "schema": schemas[each["name"]]} if each["name"] in schemas else each for each in described]
+
+
+def _parameter(parameter: inspect.Parameter) -> dict[str, Any]:
+    default = annotation = None
+    optional = False
+    if parameter.default is not parameter.empty:
+        try:
+            default = json.dumps(parameter.default, allow_nan=False, separators=(",", ":"))
+        except (TypeError, ValueError):
+            optional = True  # not JSON: shown as having none, Python applies it all the same
+    if parameter.annotation is not parameter.empty:
+        annotation = parameter.annotation if isinstance(parameter.annotation, str) else _annotation(parameter.annotation)
+    if parameter.kind is parameter.VAR_POSITIONAL:
+        default, annotation = "[]", f"list[{annotation}]" if annotation else "list"
+    elif parameter.kind is parameter.VAR_KEYWORD:
+        default, annotation = "{}", f"dict[str, {annotation}]" if annotation else "dict"
+    described = {"name": parameter.name, "annotation": annotation, "default": default}
+    return {**described, "optional": True} if optional else described
+
+
+# Names of modules before a name, and texts, which may look like them.
+_QUALIFIED = re.compile(r"""('[^']*'|"[^"]*")|\b(?:[A-Za-z_]\w*\.)+(?=[A-Za-z_])""")
+
+
+def _annotation(value: object) -> str:
+    """As people write it: Path, list[Path]."""
+    if isinstance(value, type) and not hasattr(value, "__origin__"):
+        return value.__qualname__
+    return _QUALIFIED.sub(lambda found: found[1] or "", str(value))

@@ -1,0 +1,176 @@
+"""Says what an execution lacks, and why: relative paths begin in its own directory, a deployment has not all files, and secrets are asked for."""
+
+from __future__ import annotations
+
+import os
+
+from coflux import _errors
+from coflux._runtime import _missing_paths
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from typing import Any
+
+
+# Directories for temporary files, which each machine has for itself.
+_SHARED = ("/tmp/", "/var/tmp/")
+
+_PASS_ON = " To pass a file on, return coflux.asset(path) there, and call restore() on that here."
+
+
+def hint(exc: BaseException | None, file: str, home: str) -> str:
+    """What to write instead, or "". The file is that of the task's module, and home is the directory of the node."""
+    seen: set[int] = set()
+    while exc is not None and id(exc) not in seen and not isinstance(exc, _errors.ExecutionError):
+        seen.add(id(exc))
+        if name := unset(exc):
+            return f"{name} is not set in the environment. If it is a secret, name it in @task(secrets=({name!r},))."
+        if isinstance(exc, ModuleNotFoundError):
+            from coflux._runtime import _install_hints
+
+            return _install_hints.hint(exc)
+        if isinstance(exc, FileNotFoundError):
+            return _missing(exc, file, home)
+        if type(exc).__module__ == "sqlite3" and str(exc) == "unable to open database file":
+            return (
+                "If the path of the database is relative, it begins in the working directory of this execution, which is empty at first."
+                + _instead("jobs.db")
+            )
+        if _lacks_file(exc) or "No files found" in str(exc):  # the latter is DuckDB's
+            for path in _words(" ".join(word for word in str(exc).split() if "." in word or os.sep in word)):
+                if not os.path.lexists(path) and (hint := _elsewhere(path, file, home)):
+                    return hint
+        exc = exc.__cause__ or exc.__context__
+    return ""
+
+
+def _lacks_file(exc: BaseException) -> bool:
+    """Whether a program has probably not found a file: shells and interpreters end with 2 or 127 then. Where it looked is known only without a cd."""
+    command = getattr(exc, "cmd", "")
+    text = command if isinstance(command, str) else " ".join(map(str, command))
+    return type(exc).__name__ == "CalledProcessError" and getattr(exc, "returncode", 0) in (2, 127) and "cd " not in text
+
+
+def unseen(missed: dict[str, bool], file: str, home: str) -> str:
+    """The same for paths at which the execution was told that there is nothing. missed says whether it wanted the files in them."""
+    deployed = os.environ.get("COFLUX_DEPLOYED")
+    for path, listed in missed.items():
+        if os.path.isabs(path):
+            return _gone(path) if _missing_paths.is_gone(path) else _left_out(os.path.relpath(path, deployed))
+        if path.startswith(".") and path != ".env" and not path.startswith(".."):
+            continue  # the working directory itself, or what tools ask for, such as .git
+        if hint := _elsewhere(path, file, home):
+            return f"The task has found nothing at {path}. {hint}"
+        if listed and deployed and not path.startswith(".."):
+            return f"The task has found no files at {path}. {_begin(path)} {_left_out(path)}"
+    if "." in missed and (found := next(filter(_has_data, (os.path.dirname(os.path.abspath(file)), home)), "")):
+        return (
+            "The task has looked for files in its working directory, which is empty at first."
+            f" There are files in {found}. For those beside the module, begin with Path(__file__).parent."
+        )
+    return ""
+
+
+def _has_data(folder: str) -> bool:
+    """Whether there is more than code."""
+    return any(not name.startswith((".", "__")) and not name.endswith((".py", ".toml", ".lock", ".md")) for name in os.listdir(folder))
+
+
+def unset(exc: BaseException) -> str:
+    """The name of the environment variable that was read and is not there, or ""."""
+    last = exc.__traceback__
+    while last is not None and last.tb_next is not None:
+        last = last.tb_next
+    if last is None or last.tb_frame.f_code is not type(os.environ).__getitem__.__code__:
+        return ""
+    return str(exc.args[0])
+
+
+def _missing(exc: FileNotFoundError, file: str, home: str) -> str:
+    named = exc.filename
+    if isinstance(named, os.PathLike):
+        named = os.fspath(named)
+    deployed = os.environ.get("COFLUX_DEPLOYED")
+    if deployed and isinstance(named, str) and named.startswith(os.path.join(deployed, "")):
+        return _left_out(os.path.relpath(named, deployed))
+    path = os.fsdecode(named) if isinstance(named, (str, bytes)) else ""
+    if _relative(path):
+        path = ""
+    if _missing_paths.is_gone(path):
+        return _gone(path)
+    if path.startswith(_SHARED):
+        return f"If another task has made {path}, it lies on the machine of that task alone.{_PASS_ON}"
+    if named is None:  # some libraries put the path into the message only
+        paths = _words(str(exc))
+    else:
+        paths = [_relative(os.fsdecode(named))] if isinstance(named, (str, bytes)) else []
+    for path in filter(None, paths):
+        if hint := _elsewhere(path, file, home):
+            return hint
+    if named is None or not paths or not paths[0] or _is_program(exc, paths[0]):
+        return ""
+    return _begin(paths[0]) + _instead(paths[0])
+
+
+def _left_out(path: str) -> str:
+    return (
+        f'The deployment does not have {path}. Files that Git ignores are sent if pyproject.toml names them: [tool.coflux] include = ["{path}"].'
+        " 'coflux run' sends its one file alone."
+    )
+
+
+def _gone(path: str) -> str:
+    return f"Another execution has made {path}, and its temporary files and its working directory are removed at its end.{_PASS_ON}"
+
+
+def _elsewhere(path: str, file: str, home: str) -> str:
+    """Where the project has what the working directory lacks; "" if it has not."""
+    folder = os.path.dirname(os.path.abspath(file))
+    for place, parents in ((folder, 1), (os.path.dirname(folder), 2), (home, 0)):
+        found = os.path.normpath(os.path.join(place, path))
+        if os.path.exists(found):
+            kind = "folder" if os.path.isdir(found) else "file"
+            return f"{_begin(path)} The {kind} lies at {found}." + _instead(path, parents, found, kind)
+    return ""
+
+
+def _words(text: str) -> list[str]:
+    """What may be relative paths in a message; of a pattern the folder in which it begins."""
+    found = []
+    for word in text.split():
+        path = _relative(word.strip("'\"`,:;()[]").rstrip("."))
+        while any(sign in path for sign in "*?["):
+            path = os.path.dirname(path)
+        found.append(path)
+    return [path for path in found if path]
+
+
+def _relative(path: str) -> str:
+    """The path as seen from the working directory; "" if it lies elsewhere."""
+    if not os.path.isabs(path):
+        return path
+    try:
+        here = os.path.join(os.getcwd(), "")
+    except OSError:
+        return ""
+    return path[len(here) :] if path.startswith(here) else ""
+
+
+def _is_program(exc: BaseException, path: str) -> bool:
+    """Whether it is the name of a program, which is looked for in PATH."""
+    last: Any = exc.__traceback__
+    while last is not None and last.tb_next is not None:
+        last = last.tb_next
+    return os.sep not in path and last is not None and last.tb_frame.f_globals.get("__name__") in ("subprocess", "os")
+
+
+def _begin(path: str) -> str:
+    return f'Relative paths such as "{path}" begin in the working directory of this execution, which is empty at first.'
+
+
+def _instead(path: str, parents: int = 1, found: str = "", kind: str = "file") -> str:
+    if parents:
+        place = "beside the module" if parents == 1 else "in the folder above that of the module"
+        return f' For a {kind} {place}, write Path(__file__).{"parent." * (parents - 1)}parent / "{path}".'
+    return f' Write "{found}".'

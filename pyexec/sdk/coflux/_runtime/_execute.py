@@ -1,0 +1,227 @@
+"""python -m coflux execute: runs one execution."""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+
+from coflux import _context, _errors, _handles, _json, _limits, _target
+from coflux._code import _snapshot
+from coflux._durable import _replay
+from coflux._runtime import _loader, _missing_paths, _output, _preload, _shutdown
+from coflux._channel import Channel
+from coflux._serialization._codec import deserialize, is_exact
+from coflux._serialization._engine_paths import EnginePaths
+from coflux._parameters import unwrapped
+from coflux._version import API_VERSION
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from typing import Any
+
+    from coflux._runtime._reuse import Process
+
+_usage = _preload.apart(lambda: __import__("coflux._runtime._usage")._runtime._usage)  # a project may have a resource.py
+
+_READY = _json.dumps({"method": "ready", "params": {"version": API_VERSION}}) + b"\n"
+
+
+# The node's, which modules see while they are imported.
+_TMPDIR = os.environ.get("TMPDIR")
+
+# Of a task whose calls follow each other in one process, from the first of them on.
+_process: Process | None = None
+
+
+def main(channel: Channel | None = None) -> int:
+    _missing_paths.install()
+    code = run(channel or Channel.from_environment())
+    if code is not None:
+        return code
+    _shutdown.leave(_context.entered())
+    return 0
+
+
+def run(channel: Channel) -> int | None:
+    """Waits for an execution and runs it, and those that follow in the same process; the exit status if there is none."""
+    channel.say(_READY)
+    message = channel.command()
+    if message is None:
+        return 0
+    if message.get("method") != "execute":
+        print(f"expected execute, got {message.get('method')}", file=sys.stderr)
+        return 1
+    while message is not None and execute(channel, message["params"]):
+        message = channel.command()
+    return None
+
+
+def execute(channel: Channel, params: dict[str, Any]) -> bool:
+    """Runs one execution. Tells whether the process can run another one after it."""
+    global _process
+    process = _process
+    directory = params.get("values_dir") or os.environ.get("TMPDIR") or "/tmp"
+    context = _context.Context(channel, params["execution_id"], directory)
+    context.scheduled_at, context.zone, context.zone_offset = params.get("scheduled_at"), params.get("zone"), params.get("zone_offset", 0)
+    context.checkpoints = params.get("checkpoints") or {}
+    context.memo = params.get("memo", False)
+    context.durable_run = "history" in params
+    context.paths = EnginePaths(cwd=params.get("working_dir"), temp=params.get("temp_dir"), code=os.environ.get("COFLUX_DEPLOYED"))
+    _output.install(context)
+    began = time.monotonic()
+    target = None
+    home = ""
+    try:
+        if process is None:
+            if params.get("environment"):  # before the import: libraries look at it once
+                os.environ.update(params["environment"])
+            if params.get("processors"):
+                from coflux._runtime import _thread_limits
+
+                _thread_limits.bound(params["processors"])
+            if params.get("snapshot") and not _snapshot.serves(params["snapshot"]):
+                _snapshot.install(params["snapshot"])
+        target = find(params["module"], params["target"])
+        looks = params.get("look")  # for the trigger of the target, whose own options do not count
+        if target.options.streams is not None:
+            context.streams = target.options.streams.wire()
+        context.streams = params.get("streams") or context.streams  # as the call has it
+        if _loader.directory():
+            os.chdir(_loader.directory())
+        elif params.get("working_dir"):  # after the import, which sees the same directory in every process
+            home = os.getcwd() if process is None else process.home
+            os.chdir(params["working_dir"])
+            _missing_paths.begin()
+            context.explain = lambda exc: _explain(context, exc, target, home)
+        if process is None:
+            if params.get("temp_dir"):
+                _keep_temporary(params["temp_dir"])
+            if target.limits and not looks:
+                _limits.apply(target.limits)
+            if params.get("secrets"):  # after the import, which sees none
+                os.environ.update(params["secrets"])
+            if params.get("reuse"):
+                from coflux._runtime import _reuse
+
+                _process = process = _reuse.Process(home, params.get("temp_dir"), bool(target.reuse) and not looks)
+        given = params.get("arguments") or []
+        assets = any(reference and reference[0] == "asset" for value in given for reference in (value or {}).get("references") or ())
+        if assets or "coflux._files" in sys.modules:
+            _context.enter(context)  # files are fetched while the arguments are read
+        arguments = [deserialize(value) for value in given]
+        if target.on is not None and arguments and type(arguments[0]).__module__ == "coflux._skipped":
+            raise RuntimeError(arguments[0].reason)
+        arguments = _handles.retype(target.fn, arguments)
+        if arguments and params.get("outside"):
+            from coflux._signatures import _conversion
+
+            arguments = _conversion.convert(target.name, target.fn, arguments, [is_exact(value) for value in given])
+        if assets and "coflux._files" in sys.modules and not params.get("items"):
+            from coflux._signatures import _conversion
+
+            arguments = _conversion.convert(target.name, target.fn, arguments, only_files=True)
+        _context.enter(context)
+        context.is_workflow = target.kind == "workflow"
+        if "history" in params:
+            _replay.begin(context, target, params["history"])
+        try:
+            run: Any = _target.run
+            call: tuple[Any, ...]
+            if looks:
+                from coflux._runtime import _poll
+
+                run, call = _poll.run, (context, target)
+            elif params.get("items"):
+                from coflux._runtime import _batch
+
+                run, call = _batch.run, (context, target, *arguments)
+            else:
+                call = (target.fn, *target.parameters.unpack(target.name, arguments))
+            value = run(*call) if process is None else process.run(run, *call)
+        except SystemExit as exc:
+            if os.getpid() != channel.pid or exc.code or isinstance(exc, _errors.ExecutionError):
+                raise
+            value = process = None  # sys.exit() is a way to end well, and ends the process
+        if os.getpid() != channel.pid:
+            _shutdown.leave()  # a process that user code forked has come to the end of the function: it is not the execution
+        if not context.writing:  # else it has hardly begun
+            context.explain(None)
+        result = value if params.get("items") else context.serialize(value, f"{target.name}() returned")
+        context.settle()
+    except BaseException as exc:
+        if os.getpid() != channel.pid:
+            raise
+        _shutdown.flush()
+        context.explain(exc)
+        context.end("execution_error", {"error": describe(exc, target), "used": _usage.so_far()}, _shutdown.LEAST)
+    else:
+        _shutdown.flush()
+        freed = {} if process is None else process.freed(context)
+        context.end("execution_result", {"result": result, "used": _usage.so_far(), **freed}, _shutdown.linger(params, began, target, value))
+        if process is not None and freed:
+            process.restore()
+            return True
+    return False
+
+
+def _keep_temporary(directory: str) -> None:
+    """Temporary files go to the execution's own directory, unless the import of the module has chosen another one."""
+    if os.environ.get("TMPDIR") != _TMPDIR:
+        return
+    os.environ["TMPDIR"] = directory
+    tempfile: Any = sys.modules.get("tempfile")
+    if tempfile is not None and tempfile.tempdir == (_TMPDIR or "/tmp"):
+        tempfile.tempdir = None  # it looks for the directory again
+
+
+def find(module_name: str, name: str) -> _target.Target[..., Any]:
+    _loader.load_here(module_name)
+    found = _target.find(module_name, name)
+    if found is None:
+        raise ValueError(f"Target not found: {module_name}/{name}")
+    return found
+
+
+def _explain(context: _context.Context, exc: BaseException | None, target: _target.Target[..., Any], home: str) -> None:
+    """Logs what helps with an error beside its message, or with files that the function has not found."""
+    versions = sys.modules.get("coflux._serialization._package_versions")
+    for difference in versions.differences(exc is not None) if versions else ():
+        context.log(4, difference, {})
+    missed = _missing_paths.end()
+    if exc is None and not missed:
+        return
+    from coflux._runtime import _error_hints
+
+    try:
+        code: Any = getattr(unwrapped(target.fn), "__code__", None)
+        hint = "" if code is None else _error_hints.hint(exc, code.co_filename, home) or _error_hints.unseen(missed, code.co_filename, home)
+    except Exception:  # of the error's own methods
+        return
+    if hint:
+        context.log(4, hint, {})
+
+
+def describe(exc: BaseException, target: _target.Target[..., Any] | None) -> dict[str, object]:
+    from coflux import _failures
+    from coflux._runtime import _traceback
+
+    retryable = None
+    if target is not None and target.options.retries is not None:
+        try:
+            retryable = target.options.retries.accepts(exc)  # type: ignore[arg-type]  # also sys.exit and the like
+        except Exception as other:
+            exc = other
+    described: dict[str, object] = {
+        "type": _errors.type_name(exc),
+        "message": _failures.text(exc),
+        "traceback": _traceback.text(exc),
+    }
+    try:
+        described["exact"] = _failures.pack(exc)
+    except Exception:
+        pass  # the text is enough to fail with
+    if retryable is not None:
+        described["retryable"] = retryable
+    return described

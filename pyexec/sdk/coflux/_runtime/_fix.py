@@ -1,0 +1,215 @@
+"""Runs a step that 'coflux fix' has fetched into a folder, with the values that it had. It needs no mesh."""
+
+from __future__ import annotations
+
+import collections
+import functools
+import inspect
+import json
+import os
+import reprlib
+import shutil
+import sys
+import threading
+import traceback
+import types
+from typing import Any
+
+from coflux import _handles, _local, _schedules, _target
+from coflux._client import _values
+from coflux._package import ROOT
+from coflux._runtime import _loader
+from coflux._serialization import _codec
+from coflux._signatures import _conversion
+
+# The calls that the step has made, by module and name.
+_calls: dict[tuple[str, str], _Recorded] = {}
+
+
+class _Folder:
+    """Answers from the folder what _carry and _local would ask a mesh."""
+
+    def __init__(self, own: str) -> None:
+        self._own = own
+
+    def read(self, name: str) -> Any:
+        with open(os.path.join(self._own, name), encoding="utf-8") as file:
+            return json.load(file)
+
+    def ask(self, method: str, path: str, to: str | None = None, file: str | None = None) -> Any:
+        name = path.rpartition("/")[2]
+        if file is not None:
+            if not path.startswith("/blobs/"):
+                raise TypeError("it has files")
+            os.makedirs(os.path.join(self._own, "blobs"), exist_ok=True)
+            return shutil.copyfile(file, os.path.join(self._own, "blobs", name))
+        if to is None:
+            return self.read("assets.json")[name]
+        return shutil.copyfile(os.path.join(self._own, "blobs", name), to)
+
+    def value(self, document: dict[str, Any]) -> Any:
+        mesh: Any = self
+        return _values._value(mesh, document["value"], document.get("exact"))
+
+    def keep_result(self, value: Any, problem: str) -> None:
+        """Notes for 'coflux fix --done' that the step has succeeded, with its result or why that cannot be used."""
+        mesh: Any = self
+        encoded = ""
+        try:
+            if not problem:
+                encoded = _values.send(mesh, "", value, "it has")[1]
+        except Exception as exc:
+            problem = str(exc)
+        with open(os.path.join(self._own, "result.json"), "w", encoding="utf-8") as file:
+            json.dump({"value": encoded, "problem": problem}, file)
+
+
+def main(folder: str, debugger: bool) -> None:
+    """Runs the step and prints its result. With debugger, pdb opens where it fails. Otherwise the exception is left to whatever runs this."""
+    sys.dont_write_bytecode = True  # Python would not notice a change within the same second
+    try:
+        name, value = _run(folder)
+    except Exception as exc:
+        frames = _own_frames(exc.__traceback__)
+        if not debugger:
+            raise
+        import pdb
+
+        traceback.print_exception(type(exc), exc, frames)
+        print("This is the debugger, at the line that has failed: 'p NAME' prints a value, 'up' goes to the caller, 'q' ends it.", file=sys.stderr)
+        pdb.post_mortem(frames)
+        sys.exit(1)
+    short = reprlib.Repr()
+    short.maxstring = short.maxother = 2000
+    short.maxlist = short.maxtuple = short.maxdict = short.maxset = 50
+    print(f"{name} returned {short.repr(value)}")
+
+
+def _own_frames(frames: types.TracebackType | None) -> types.TracebackType | None:
+    """The traceback from the first frame on that is not of this package."""
+    first = frames
+    while first is not None and first.tb_frame.f_code.co_filename.startswith(ROOT):
+        first = first.tb_next
+    return first or frames
+
+
+def _run(folder: str) -> tuple[str, Any]:
+    stored = _Folder(os.path.join(folder, ".coflux"))
+    bench, step = stored.read("bench.json"), stored.read("values.json")
+    sys.path[1:1] = [os.path.join(folder, path) for path in bench["path"]]
+    os.chdir(os.path.join(folder, bench["code"]))
+    _loader.load(step["module"])
+    target = _target.find(step["module"], step["target"])
+    if target is None:
+        raise LookupError(f"the module {step['module']} has no task or workflow {step['target']}")
+    for secret in target.secrets:
+        if secret not in os.environ:
+            print(f"unlike on the node: the secret {secret} is missing. The mesh shows no secrets, so set it in your environment", file=sys.stderr)
+    work = os.path.join(folder, "work")  # on a node, too, each attempt begins in an empty directory
+    shutil.rmtree(work, ignore_errors=True)
+    os.makedirs(work, exist_ok=True)
+    os.chdir(_loader.directory() or work)
+    if step["scheduledAt"]:
+        _schedules.recorded = types.SimpleNamespace(scheduled_at=step["scheduledAt"], zone=step["zone"], zone_offset=None)
+    _local.context.results = {name: functools.partial(stored.value, value) for name, value in step["results"].items()}
+    function = target.fn
+    for call in step["calls"]:
+        _calls.setdefault((call["module"], call["target"]), _Recorded(stored)).calls.append(call)
+    for call in step.get("batches") or ():
+        _calls.setdefault((call["module"], call["target"]), _Recorded(stored)).batches.append(call)
+
+    arguments = _handles.retype(function, [stored.value(value) for value in step["arguments"]])
+    exact = [bool(value.get("exact")) or _codec.is_exact({"references": _formats(value)}) for value in step["arguments"]]
+    if step["items"]:
+        items, settings = arguments
+        known = _calls.get((target.module, target.name), _Recorded(stored))
+        results = [(known.take(item) or [_call(target, function, item)])[0] for item in _arguments(items, settings)]
+        stored.keep_result(None, "the step is a batch")
+        return target.name, results
+    if step["outside"]:
+        arguments = _conversion.convert(target.name, function, arguments, exact)
+    if "coflux._files" in sys.modules:
+        arguments = _conversion.convert(target.name, function, arguments, only_files=True)
+    result = _call(target, function, arguments)
+    stored.keep_result(result, "it is a stream" if _generates(function) else "")
+    return target.name, result
+
+
+def _arguments(items: list[Any], settings: dict[str, Any]) -> list[list[Any]]:
+    """Returns the arguments of each call of a batch."""
+    return [[item] for item in items] if settings.get("single") else items
+
+
+def _generates(function: Any) -> bool:
+    return inspect.isgeneratorfunction(inspect.unwrap(function)) or inspect.isasyncgenfunction(inspect.unwrap(function))
+
+
+def _formats(document: dict[str, Any]) -> list[list[Any]]:
+    return [[reference["type"], reference.get("format")] for reference in document["value"]["references"]]
+
+
+def _call(target: _target.Target[..., Any], function: Any, arguments: list[Any]) -> Any:
+    def call() -> Any:
+        value = _target.run(function, *target.parameters.unpack(target.name, arguments))
+        return list(value) if _generates(function) else value
+
+    return _local.call(call)
+
+
+def recorded(target: _target.Target[..., Any], args: Any, kwargs: Any, awaited: bool) -> list[Any]:
+    """The result that a call had in the mesh, so that its effects do not happen twice. It is in a list, which is empty if there is none."""
+    known = _calls.get((target.module, target.name))
+    found = known.take(target.parameters.pack(target.name, args, kwargs)) if known else []
+    if known and not found:
+        print(f"{target.name} has no recorded result for these arguments, so it runs on this machine", file=sys.stderr)
+    return [_ready(value) for value in found] if awaited else found
+
+
+async def _ready(value: Any) -> Any:
+    return value
+
+
+class _Recorded:
+    """The finished calls of one target. Each answers one call."""
+
+    def __init__(self, stored: _Folder) -> None:
+        self._stored, self._lock = stored, threading.Lock()
+        self.calls: collections.deque[dict[str, Any]] = collections.deque()
+        self.batches: list[dict[str, Any]] = []
+
+    def take(self, arguments: list[Any]) -> list[Any]:
+        """The result of a call with these arguments, in a list that is empty if there is none."""
+        with self._lock:
+            self._unpack_batches()
+            for index, call in enumerate(self.calls):
+                if "values" not in call:
+                    call["values"] = [self._stored.value(value) for value in call["arguments"]]
+                if _same(call["values"], arguments):
+                    del self.calls[index]
+                    return [call["item_result"] if "item_result" in call else self._stored.value(call["result"])]
+        return []
+
+    def _unpack_batches(self) -> None:
+        """Adds the items that have succeeded in batches to the calls."""
+        for batch in self.batches:
+            items, settings = map(self._stored.value, batch["arguments"])
+            found = self._stored.value(batch["result"])
+            for position, (arguments, result) in enumerate(zip(_arguments(items, settings), found["results"])):
+                if position not in found["failures"]:
+                    self.calls.append({"values": arguments, "item_result": result})
+        self.batches = []
+
+
+def _same(recorded: Any, given: Any) -> bool:
+    """Whether a value is the one that was recorded. Handles differ from run to run, so the results behind them count."""
+    if isinstance(recorded, _handles.Execution) and isinstance(given, _handles.Execution):
+        return recorded.id in _local.context.results and _same(recorded.result(), given.result())
+    if isinstance(recorded, (list, tuple)) and isinstance(given, (list, tuple)):
+        return len(recorded) == len(given) and all(map(_same, recorded, given))
+    if isinstance(recorded, dict) and isinstance(given, dict):
+        return recorded.keys() == given.keys() and all(_same(value, given[key]) for key, value in recorded.items())
+    try:
+        same = recorded.equals(given) if hasattr(recorded, "equals") else recorded == given  # tables and arrays compare their cells
+        return bool(same.all() if hasattr(same, "all") else same)
+    except Exception:
+        return False

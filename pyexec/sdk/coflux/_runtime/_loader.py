@@ -1,0 +1,73 @@
+"""What modules find of their process when they are imported, as if each were a script: sys.argv, and a working directory that they may change."""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+
+from coflux._code import _snapshot
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from typing import Any
+
+_arguments: list[str] = []  # sys.argv as it was given to the last module
+_directory = ""  # see directory
+_seconds = 0.0  # see seconds
+
+
+def load(name: str) -> None:
+    """Imports a module. What it changes in sys.argv, and the directory into which it changes, hold for its functions."""
+    global _directory
+    if sys.argv == _arguments or not _arguments:
+        sys.argv[:] = _arguments[:] = [_file(name)]
+    if name in sys.modules:
+        return
+    change, visited = os.chdir, [os.getcwd()]
+
+    def note(path: Any) -> None:
+        change(path)
+        visited.append(os.getcwd())
+
+    os.chdir = note
+    try:
+        __import__(name)
+    finally:
+        if os.chdir is note:
+            os.chdir = change
+    has_gone_back = visited[-1] == visited[0] and len({*visited}) > 1
+    if len(visited) > 1 and not has_gone_back:
+        _directory = visited[-1]
+
+
+def load_here(name: str) -> None:
+    """Imports a module, if the process was not forked from one that has imported it."""
+    global _seconds
+    known, began = name in sys.modules, time.monotonic()
+    load(name)
+    if not known:
+        _seconds = time.monotonic() - began
+
+
+def seconds() -> float:
+    """How long this process has taken to import the module of its execution; 0 if another one has done it."""
+    return _seconds
+
+
+def directory() -> str:
+    """The working directory that an import has chosen, "" if it has chosen none."""
+    return _directory
+
+
+def _file(name: str) -> str:
+    known = getattr(sys.modules.get(name), "__file__", None) or _snapshot.file(name)
+    if known:
+        return known
+    path = name.replace(".", os.sep)
+    for place in sys.path:
+        for file in (os.path.join(place, path, "__init__.py"), os.path.join(place, path + ".py")):
+            if os.path.isfile(file):
+                return file
+    return name

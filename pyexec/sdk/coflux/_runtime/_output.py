@@ -1,0 +1,261 @@
+"""sys.stdout and sys.stderr of an execution: complete lines become messages, in order with everything else it says.
+
+Python's logging writes there, too, from INFO on unless the user's code sets a level.
+
+What does not go through these objects (sub-processes, C code, writes to the descriptors) is captured by the engine at
+descriptors 1 and 2. The messages of forked processes, and those after the result, take that way too.
+"""
+
+from __future__ import annotations
+
+import io
+import os
+import sys
+import time
+from _thread import RLock
+
+from coflux import _json
+from coflux._code import _import_hooks
+from coflux._context import Context
+from coflux._package import ROOT
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from typing import Any, BinaryIO, TextIO
+
+# A line without end is cut here.
+LINE_LIMIT = 65536
+
+# What begins a message in the captured output, how long one may be there, and the length of the pieces that longer texts are cut into.
+MARK = b"\x1ecoflux "
+MARKED_LIMIT, PIECE = 60000, 8192
+
+# A progress bar overwrites its line several times a second. Its state becomes a line of the log this often, in seconds, and at the end.
+PROGRESS_EVERY = 10.0
+
+# How a traceback names a file of this package.
+_OWN = f'  File "{ROOT}'
+
+_outputs: list["Output"] = []
+_forgets = False  # forked processes do
+
+
+def install(context: Context | None) -> None:
+    """Puts the objects into sys; None in a fork server, whose executors give them their context: modules may have kept them."""
+    global _forgets
+    if context is not None and not _forgets:
+        _forgets = True
+        os.register_at_fork(after_in_child=_forget)
+    if _outputs:
+        for output in _outputs:
+            output._enter(context)
+        return
+    out = Output(context, 1, sys.__stdout__, "<stdout>")  # type: ignore[arg-type]
+    err = Output(context, 3, sys.__stderr__, "<stderr>")  # type: ignore[arg-type]
+    sys.stdout, sys.stderr = out, err
+    _outputs[:] = [out, err]
+    _import_hooks.Watcher(("logging",), _hear_more)
+
+
+def _hear_more(_: str, logging: Any) -> None:
+    """Python itself drops what is below WARNING. This comes before the user's code, so a level that it sets holds."""
+    if logging.root.level == logging.WARNING:
+        logging.root.setLevel(logging.INFO)
+    logging.lastResort.setLevel(logging.INFO)  # writes where there is no handler
+
+
+def finish() -> None:
+    """Sends unfinished lines, those of progress bars too."""
+    for output in _outputs:
+        output._send_rest(final=True)
+
+
+def _forget() -> None:
+    # The process that user code forked must not repeat the parent's unfinished line, nor wait for a lock that a thread of the parent held.
+    for output in _outputs:
+        output._lock, output._rest, output._open = RLock(), "", False
+
+
+def mark(messages: list[dict[str, Any]]) -> None:
+    """Passes log messages on in the captured output, all in one write, so that those of several processes stay whole."""
+    lines = []
+    for message in messages:
+        message["process"] = os.getpid()
+        line = _json.dumps(message)
+        if len(line) <= MARKED_LIMIT:
+            lines.append(line)
+            continue
+        text = message["template"] or ""
+        for start in range(0, len(text), PIECE):
+            lines.append(_json.dumps({"level": message["level"], "template": text[start : start + PIECE]}))
+    for output in reversed(_outputs):
+        if output._captured():
+            _write_all(output.fileno(), b"".join(MARK + line + b"\n" for line in lines))
+            return
+
+
+def _write_all(fd: int, data: bytes) -> None:
+    while data:
+        data = data[os.write(fd, data) :]
+
+
+class Output(io.TextIOBase):
+    def __init__(self, context: Context | None, level: int, real: TextIO, name: str) -> None:
+        self._level = level
+        self._real = real
+        self._lock = RLock()
+        self._rest = ""
+        self._open = False  # the last message ended within a line
+        self._progress_sent: float | None = None  # when the state of a progress bar was last sent, or the first one was seen
+        self.name = name
+        self._pipe: int | None = None
+        self._enter(context)
+
+    def _enter(self, context: Context | None) -> None:
+        self._context = context
+        if context is None:
+            self._pipe = None
+        elif self._pipe is None:
+            self._pipe = os.fstat(self._real.fileno()).st_ino
+
+    encoding = "utf-8"
+    errors = "backslashreplace"
+    newlines = None
+    mode = "w"
+    line_buffering = True
+    write_through = False
+
+    @property
+    def buffer(self) -> BinaryIO:
+        return self._real.buffer
+
+    def reconfigure(
+        self,
+        *,
+        encoding: str | None = None,
+        errors: str | None = None,
+        newline: str | None = None,
+        line_buffering: bool | None = None,
+        write_through: bool | None = None,
+    ) -> None:
+        """Changes nothing: every text can be logged, and complete lines are sent at once."""
+        self.flush()
+
+    def fileno(self) -> int:
+        return self._real.fileno()
+
+    def isatty(self) -> bool:
+        return False
+
+    def writable(self) -> bool:
+        return True
+
+    def write(self, text: str) -> int:
+        if not isinstance(text, str):
+            raise TypeError(f"write() argument must be str, not {type(text).__name__}")
+        if self._context is None or not self._speaks() and not self._captured():
+            _write_all(self._real.fileno(), text.encode("utf-8", "backslashreplace"))
+            return len(text)
+        length = len(text)
+        if _OWN in text:
+            text = _without_own_frames(text)
+        level = self._level
+        values: dict[str, object] = {}
+        record = None
+        caller = sys._getframe().f_back  # None when the interpreter itself writes
+        if caller is not None and caller.f_code.co_name == "emit":
+            record = caller.f_locals.get("record")
+            level, values = self._logged(record, text)
+        with self._lock:
+            if record is not None and "\r" in self._rest:
+                self._send_rest(final=True)  # a terminal would show the record behind the progress bar, in its line
+            lines = (self._rest + text).split("\n")
+            self._rest = _latest(lines.pop())
+            if lines:
+                self._emit(lines, level, values)
+            if len(self._rest) >= LINE_LIMIT:
+                whole = len(self._rest) // LINE_LIMIT * LINE_LIMIT
+                self._emit([self._rest[:whole]], level, values)
+                self._rest = self._rest[whole:]
+        return length
+
+    def flush(self) -> None:
+        self._send_rest()
+        if not self._real.closed:
+            self._real.flush()
+
+    def close(self) -> None:
+        self.flush()
+
+    def _speaks(self) -> bool:
+        return self._context is not None and self._context.speaks()
+
+    def _captured(self) -> bool:
+        """Whether the engine reads the descriptor: a forked process may have put a file there."""
+        try:
+            return os.fstat(self._real.fileno()).st_ino == self._pipe
+        except (OSError, ValueError):
+            return False
+
+    def _logged(self, record: object, text: str) -> tuple[int, dict[str, object]]:
+        """The level and the logger's name of a record that a handler of Python's logging writes.
+
+        The handler, its format and the configuration are the user's; the record is seen in the handler's frame.
+        """
+        number, name = getattr(record, "levelno", None), getattr(record, "name", None)
+        if not isinstance(number, int) or not isinstance(name, str):
+            return self._level, {}
+        level = 5 if number >= 40 else 4 if number >= 30 else 2 if number >= 20 else 0
+        told = name == "root" or name in text or "{logger}" in text  # the last would be taken for a placeholder
+        return level, {} if told else {"logger": name}
+
+    def _send_rest(self, final: bool = False) -> None:
+        with self._lock:
+            if not self._rest:
+                return
+            if "\r" in self._rest and not final:
+                now = time.monotonic()
+                if self._progress_sent is None:
+                    self._progress_sent = now
+                if now - self._progress_sent < PROGRESS_EVERY:
+                    return
+                self._progress_sent = now
+                final = True
+            rest, self._rest = self._rest, ""
+            self._emit([rest], self._level, {}, ends=final)
+
+    def _emit(self, lines: list[str], level: int, values: dict[str, object], ends: bool = True) -> None:
+        """Sends lines; the engine waits a moment for the rest of the last one if that does not end here."""
+        context = self._context
+        assert context is not None  # the callers have looked
+        messages = []
+        for line in lines:
+            if "\r" in line:
+                line = _latest(line).strip("\r")
+                if line.isspace():  # a progress bar that was wiped away
+                    continue
+            for start in range(0, len(line) or self._open, LINE_LIMIT):
+                messages.append(context.message(level, line[start : start + LINE_LIMIT], values))
+                values = {}
+                if self._open:
+                    messages[-1]["open"] = self._open = False
+        if messages and not ends:
+            messages[-1]["open"] = self._open = True
+        context.tell(messages)
+
+
+def _without_own_frames(text: str) -> str:
+    """A traceback as the user's code sees it, as in the errors of executions."""
+    kept = []
+    own = False
+    for line in text.split("\n"):
+        own = line.startswith(_OWN) or own and line.startswith("    ")
+        if not own:
+            kept.append(line)
+    return "\n".join(kept)
+
+
+def _latest(line: str) -> str:
+    """The line without what was overwritten after a carriage return."""
+    return line[max(line.rstrip("\r").rfind("\r"), 0) :]

@@ -1,0 +1,118 @@
+"""One look of a function with @trigger.
+
+The function runs as it would outside of a run. Then the node gets the argument of each run as a call of the workflow, and the new state as a
+checkpoint. It lets all of that count together, and only if the look ends well.
+"""
+
+from __future__ import annotations
+
+import copy
+import hashlib
+import json
+import time
+from collections.abc import Iterable, Iterator, KeysView, Sequence, Set, ValuesView
+from itertools import islice
+
+from coflux import _context, _target, _triggers
+from coflux._serialization import _codec
+from coflux._skipped import Skipped
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from typing import Any
+
+# How many things a function may return.
+MOST = 100_000
+
+# How many are on their way to the node at once.
+AHEAD = 100
+
+
+def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
+    source = target.on
+    if not isinstance(source, _triggers.Trigger):
+        raise ValueError(f"{target.name} has no function with @trigger in the code of this node")
+    name = "state" if source.has_state else "seen"
+    before = _codec.deserialize(context.checkpoints[name]) if name in context.checkpoints else {}
+    state = copy.deepcopy(before)
+    _context.leave()
+    try:
+        things = _things(source, state)
+    finally:
+        _context.enter(context)
+    if not source.has_state:
+        digests = {_digest(source, thing): thing for thing in things}
+        things, state = [thing for digest, thing in digests.items() if digest not in before], _seen(before, digests, source.remember)
+    for number, argument in enumerate(_batches(things, source.settings["batch"]), 1):
+        value = context.serialize(argument, f"{source.__name__}() returned")
+        context.submit({"module": target.module, "target": target.name, "type": "workflow", "arguments": [value]})
+        if number % AHEAD == 0:
+            context.settle()
+    if _differs(state, before):
+        context.notify("checkpoint_update", {"set": {name: context.serialize(state, f"{source.__name__}() has put into its state")}})
+    elif things:
+        context.log(4, f"{source.__name__}() has left its state as it was, so its next look may find the same things again", {})
+
+
+def _seen(before: dict[str, int], present: Iterable[str], remember: int) -> dict[str, int]:
+    """The digests of the things that are not new: each with 0, or with the time since when it is gone."""
+    now = time.time_ns() // 10**6
+    gone = {digest: since or now for digest, since in before.items() if now - (since or now) < remember}
+    latest = sorted(gone, key=gone.__getitem__)[-MOST:] if remember else []
+    return dict(sorted({**{digest: gone[digest] for digest in latest}, **dict.fromkeys(present, 0)}.items()))
+
+
+def _things(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]:
+    found = source.fn(state) if source.has_state else source.fn()
+    if hasattr(found, "cr_await") or hasattr(found, "ag_frame"):
+        import asyncio
+
+        found = asyncio.run(_awaited(found))
+    if found is None:
+        return []
+    if not isinstance(found, (Sequence, Set, Iterator, KeysView, ValuesView)) or isinstance(found, (str, bytes, bytearray)):
+        raise TypeError(f"{source.__name__}() has to return a list of things, not {type(found).__name__}: write [thing] for one")
+    things = list(islice(found, MOST + 1))
+    if len(things) > MOST:
+        raise ValueError(f"{source.__name__}() has returned more than {MOST:,} things: return the first ones, and note in its state where to go on")
+    return things
+
+
+async def _awaited(found: Any) -> Any:
+    return await found if hasattr(found, "cr_await") else [thing async for thing in found]
+
+
+def _batches(things: list[Any], batch: int) -> Iterable[Any]:
+    if not batch or not things:
+        return things
+    size = len(things) if batch == _triggers.ALL else batch
+    skipped = [thing for thing in things if isinstance(thing, Skipped)]  # each fails a run of its own
+    things = [thing for thing in things if not isinstance(thing, Skipped)]
+    return [*(things[start : start + size] for start in range(0, len(things), size)), *skipped]
+
+
+def _differs(state: object, before: object) -> bool:
+    try:
+        return bool(state != before)
+    except Exception:  # arrays do not say
+        return True
+
+
+def _digest(source: _triggers.Trigger, thing: object) -> str:
+    """Equal for equal things, in every process. What Python pickles is not."""
+
+    def plain(value: Any) -> Any:
+        if type(value).__module__.split(".")[0] in ("datetime", "decimal", "uuid", "pathlib") or isinstance(value, bytes):
+            return str(value) if not isinstance(value, bytes) else value.hex()
+        if isinstance(value, Set):
+            return sorted(_digest(source, item) for item in value)
+        if hasattr(value, "__dataclass_fields__") or hasattr(value, "model_dump"):
+            return {name: getattr(value, name) for name in getattr(value, "__dataclass_fields__", None) or type(value).model_fields}
+        raise TypeError(f"things of the type {type(value).__name__} cannot be compared with those of the look before")
+
+    try:
+        text = json.dumps(thing, sort_keys=True, default=plain)
+    except TypeError as exc:
+        raise TypeError(f"{source.__name__}(): {exc}. Return plain values, or give the function a parameter for its state") from None
+    return hashlib.sha256(text.encode()).hexdigest()[:24]

@@ -1,0 +1,50 @@
+"""Imports what executions need beyond the least, in the process from which they are forked: each would import it for itself otherwise."""
+
+from __future__ import annotations
+
+import os
+import sys
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import TypeVar
+
+    T = TypeVar("T")
+
+
+def load() -> None:
+    from coflux._runtime import _missing_paths
+
+    _missing_paths.install()
+    apart(_modules)
+
+
+def _modules() -> None:
+    import ast  # noqa: F401  # for tracebacks
+    import importlib.util  # noqa: F401  # for the lines of a traceback, as is tokenize
+    import tokenize  # noqa: F401
+
+    from coflux import _failures, _streams  # noqa: F401
+    from coflux._durable import _iterations  # noqa: F401
+    from coflux._parallel import _map  # noqa: F401
+    from coflux._runtime import _batch, _error_hints, _reuse, _traceback  # noqa: F401
+    from coflux._serialization import _canonical, _fragments, _package_versions  # noqa: F401
+    from coflux._signatures import _conversion  # noqa: F401
+
+
+def apart(imports: Callable[[], T]) -> T:
+    """Modules of the user that have the name of one of Python's are not taken for it, and take its place when the user imports them."""
+    own = [os.path.realpath(path) for path in os.environ.get("PYTHONPATH", "").split(os.pathsep) if path]
+    before, paths = set(sys.modules), sys.path[:]
+    sys.path[:] = [path for path in paths if os.path.realpath(path) not in own]
+    try:
+        imported = imports()
+    finally:
+        sys.path[:] = paths
+    names = {name.partition(".")[0] for path in own if os.path.isdir(path) for name in os.listdir(path)} - {"coflux"}
+    for module in set(sys.modules) - before:
+        if module.partition(".")[0] in names:
+            del sys.modules[module]
+    return imported

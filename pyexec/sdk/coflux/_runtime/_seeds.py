@@ -1,0 +1,71 @@
+"""Notes how the import of modules seeds the global generators of random numbers, Python's and numpy's.
+
+Executions are forked from a process that has imported their modules. After `random.seed(42)` in a module each of them has to draw
+the same numbers, as after an import of its own. Without it, each has to draw others. `random.seed(time.time())` means the latter as
+well, so a seed counts only if the module's discovery, another import of the same code, has seen the same one.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+
+from coflux import _json
+from coflux._code import _import_hooks
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from types import ModuleType
+    from typing import Any
+
+_SETTERS = {"random": ("seed", "setstate"), "numpy.random": ("seed", "set_state")}
+_FILE = "seeds.json"
+
+
+class Seeds:
+    """Watches the modules of the generators as soon as they are imported."""
+
+    def __init__(self) -> None:
+        self.given: dict[str, list[str]] = {}  # by module
+        self.places: dict[str, str] = {}  # where the last one was given
+        self._undo: list[tuple[ModuleType, str, Any, Any]] = []
+        self._watcher = _import_hooks.Watcher(_SETTERS, self._watch)
+
+    def _watch(self, name: str, module: ModuleType) -> None:
+        self.given[name] = []
+        for setter in _SETTERS[name]:
+            real = getattr(module, setter, None)
+            if real is not None:
+                watched = self._watched(name, real)
+                setattr(module, setter, watched)
+                self._undo.append((module, setter, real, watched))
+
+    def _watched(self, name: str, real: Callable[..., Any]) -> Callable[..., Any]:
+        def seed(*args: Any, **kwargs: Any) -> Any:
+            from binascii import crc32
+
+            values = [value for value in (*args, *kwargs.values()) if value is not None]
+            self.given[name].append(str(crc32(repr(values).encode())) if values else "")
+            caller = sys._getframe(1)
+            self.places[name] = f"{caller.f_code.co_filename}, line {caller.f_lineno}"
+            return real(*args, **kwargs)
+
+        return seed
+
+    def stop(self) -> None:
+        self._watcher.stop()
+        for module, setter, real, watched in self._undo:
+            if getattr(module, setter) is watched:
+                setattr(module, setter, real)
+
+    def write(self, snapshot: str) -> None:
+        with open(os.path.join(snapshot, _FILE), "wb") as file:
+            file.write(_json.dumps(self.given))
+
+    def holding(self, snapshot: str) -> list[str]:
+        """The modules whose generators have a seed that each import of the snapshot gives them."""
+        with open(os.path.join(snapshot, _FILE), "rb") as file:
+            seen = _json.loads(file.read())
+        return [name for name, given in self.given.items() if given and given[-1] and given[-1] in seen.get(name, ())]

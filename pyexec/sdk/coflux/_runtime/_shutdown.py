@@ -1,0 +1,81 @@
+"""The end of an execution's process, after its result: what still works gets time."""
+
+from __future__ import annotations
+
+import _thread
+import atexit
+import os
+import sys
+import time
+
+from coflux._runtime import _output
+from coflux._channel import flush_real_streams
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from typing import Any
+
+    from coflux._context import Context
+    from coflux._target import Target
+
+# Seconds that each process has. After an error it has no more, because the next attempt waits until the process is gone.
+LEAST = 5.0
+
+
+def linger(params: dict[str, Any], began: float, target: Target[..., Any], value: object) -> float:
+    """For how many seconds threads and exit handlers may go on after the function has returned the value."""
+    if "recurrent" in target.options.flags and value is None:
+        return LEAST  # the function is called again when the process is gone
+    seconds: float = params.get("linger_ms", 0) / 1000 if target.linger is None else target.linger
+    if params.get("timeout_ms"):
+        seconds = min(seconds, began + params["timeout_ms"] / 1000 - time.monotonic())
+    return max(LEAST, seconds)
+
+
+def leave(context: Context | None = None) -> None:
+    """Ends the process as the interpreter does, without the time it takes to tear every module down.
+
+    With a context, threads that still work when its time is over are named in its log.
+    """
+    streams = sys.modules.get("coflux._streams")
+    if streams is not None:
+        working = streams.drain(LEAST)
+        if working and context is not None:
+            text = f"the generator of the stream {', '.join(working)} was ended, as it still worked {LEAST:.0f} s after the end of its stream"
+            _output.mark([context.message(4, text, {})])
+        if working:
+            flush()
+            os._exit(0)
+    threading = sys.modules.get("threading")
+    if threading is not None and (_thread._count() or threading._threading_atexits):  # else there is nothing to wait for
+        if context is not None and _thread._count():
+            try:
+                _thread.start_new_thread(_cut, (context,))
+            except RuntimeError:
+                pass  # there can be no more threads; the engine ends the process a little later
+        threading._shutdown()
+    atexit._run_exitfuncs()
+    flush()
+    os._exit(0)
+
+
+def _cut(context: Context) -> None:
+    time.sleep(context.linger)
+    threading = sys.modules["threading"]
+    names = [thread.name for thread in threading.enumerate() if not thread.daemon and thread is not threading.main_thread()]
+    working = f"threads that still worked ({', '.join(names)})" if names else "exit handlers that still worked"
+    text = f"{working} were ended {context.linger:.0f} s after the result: wait for them before you return, or give them more time with linger="
+    context.log(4, text + " in the decorator, or --linger of the node", {})
+    flush()
+    os._exit(0)
+
+
+def flush() -> None:
+    for stream in (sys.stdout, sys.stderr):
+        try:
+            stream.flush()
+        except Exception:
+            pass  # user code may have put anything there
+    _output.finish()
+    flush_real_streams()

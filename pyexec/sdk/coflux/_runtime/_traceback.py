@@ -1,0 +1,61 @@
+"""Tracebacks as the user's code sees them: without the frames of this package and of the import machinery."""
+
+from __future__ import annotations
+
+import traceback
+
+from coflux import _failures
+from coflux._code import _snapshot
+from coflux._package import ROOT
+
+
+
+def text(exc: BaseException) -> str:
+    """As Python prints it. What came out of another execution is followed by its traceback there, so it ends at the line that failed."""
+    _snapshot.prime_lines(_files(exc, set()))
+    found = "".join(_lines(exc, set()))
+    if '  File "' in found:
+        return found
+    last = traceback.extract_tb(exc.__traceback__)[-1:]
+    if last and last[0].filename.startswith(ROOT) and (last[0].line or "").startswith("raise "):
+        return ""  # this package refuses something, such as a value that a task returned: the message says it all
+    return "".join(traceback.format_exception(exc))
+
+
+def _lines(exc: BaseException, seen: set[int]) -> list[str]:
+    seen.add(id(exc))
+    remote = _failures.behind(exc)
+    lines: list[str] = []
+    if remote is None:
+        if exc.__cause__ is not None and id(exc.__cause__) not in seen:
+            lines = [*_lines(exc.__cause__, seen), "\nThe above exception was the direct cause of the following exception:\n\n"]
+        elif exc.__context__ is not None and not exc.__suppress_context__ and id(exc.__context__) not in seen:
+            lines = [*_lines(exc.__context__, seen), "\nDuring handling of the above exception, another exception occurred:\n\n"]
+    frames = [frame for frame in traceback.extract_tb(exc.__traceback__) if not _foreign(frame.filename)]
+    lines += ["Traceback (most recent call last):\n", *traceback.format_list(frames)]
+    if not frames and isinstance(exc, SyntaxError) and exc.filename and exc.lineno:
+        lines.append(f'  File "{exc.filename}", line {exc.lineno}, in <module>\n    {(exc.text or "").strip()}\n')
+    if remote is not None:
+        lines.append(remote.text)
+    for number, part in enumerate(getattr(exc, "exceptions", None) or (), 1):
+        if isinstance(part, BaseException) and id(part) not in seen:
+            lines += [f"Exception {number} of the group:\n", *_lines(part, seen)]
+    return lines + traceback.format_exception_only(exc)
+
+
+def _foreign(filename: str) -> bool:
+    return filename.startswith((ROOT, "<frozen importlib", "<frozen runpy"))
+
+
+def _files(exc: BaseException | None, seen: set[int]) -> set[str]:
+    """The files that the exception and those it came from point into."""
+    files: set[str] = set()
+    while exc is not None and id(exc) not in seen:
+        seen.add(id(exc))
+        tb = exc.__traceback__
+        while tb is not None:
+            files.add(tb.tb_frame.f_code.co_filename)
+            tb = tb.tb_next
+        files |= _files(exc.__cause__, seen)
+        exc = exc.__context__
+    return files

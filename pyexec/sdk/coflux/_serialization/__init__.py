@@ -1,0 +1,1 @@
+"""Converts values to and from the wire format, and computes their keys."""

@@ -1,0 +1,257 @@
+"""Canonical keys: equal for values that a task cannot tell apart, in any process.
+
+A pickle is no such key. It depends on the order of sets, on whether equal strings are one object,
+on how a DataFrame was built, and on the Python version. This module walks a value as pickle does
+and leaves those things out. Stored keys depend on its output: see "Keys" in pyexec/DESIGN.md.
+"""
+
+from __future__ import annotations
+
+import copyreg
+import io
+import marshal
+import sys
+from types import FunctionType
+
+from coflux._serialization import _encoder, _fragments
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Container, Iterable
+    from typing import Any
+
+    from coflux._serialization._engine_paths import EnginePaths
+
+_SCALARS = frozenset((str, int, float, bool, type(None)))
+
+# The last format of marshal that depends on neither reference counts nor interning.
+_MARSHAL = 2
+
+# An encoding longer than this, in bytes, is replaced by its digest.
+_INLINE = 512
+
+# How many mutable objects deep the elements of a set are compared to put them in order.
+_ORDER_DEPTH = 5
+
+# Immutable classes: whether two equal instances are one object does not matter.
+_IMMUTABLE = {
+    "builtins": ("tuple", "frozenset", "str", "bytes", "int", "float", "complex", "range", "type"),
+    "datetime": ("date", "time", "timedelta", "tzinfo"),
+    "decimal": ("Decimal",),
+    "enum": ("Enum",),
+    "fractions": ("Fraction",),
+    "numpy": ("dtype", "generic"),
+    "pandas": ("Index",),
+    "pathlib": ("PurePath",),
+    "uuid": ("UUID",),
+}
+
+
+def key(value: object, pickled: Container[int], paths: EnginePaths | None) -> tuple[str, bool] | None:
+    """Returns the canonical key, and whether it is local (see EnginePaths.replace).
+
+    pickled has the ids of the parts that travel as pickles. Within them, the order of dicts and
+    the sharing of mutable objects count. Elsewhere they never have. Returns None for a value that
+    cannot be walked, such as a very deep one: its ordinary key applies.
+    """
+    walker = _Walker(pickled, paths)
+    try:
+        return _encoder.sha256(walker.encode(value)), walker.local
+    except Exception:
+        return None
+
+
+def _node(tag: str, *parts: Any) -> bytes:
+    return _shorten(marshal.dumps((tag, *parts), _MARSHAL))
+
+
+def _shorten(data: bytes) -> bytes:
+    return data if len(data) <= _INLINE else b"#" + _encoder.sha256(data).encode()
+
+
+def _is_a(kind: type, module: str, name: str) -> bool:
+    """Like issubclass, without importing the module."""
+    base = getattr(sys.modules.get(module), name, None)
+    return isinstance(base, type) and issubclass(kind, base)
+
+
+def _is_immutable(kind: Any) -> bool:
+    params = getattr(kind, "__dataclass_params__", None)
+    if params is not None and params.frozen and params.eq:
+        return True
+    return any(_is_a(kind, module, name) for module, names in _IMMUTABLE.items() for name in names)
+
+
+class _Walker:
+    """Encodes one value."""
+
+    def __init__(self, pickled: Container[int], paths: EnginePaths | None) -> None:
+        self.local = False
+        self._pickled = pickled
+        self._paths = paths
+        self._in_pickle = False
+        # These tables, by id, also keep their objects alive, so that no id is used twice.
+        self._numbers: dict[int, tuple[int, object]] = {}  # of the mutable objects seen so far
+        self._constants: dict[int, tuple[bytes, object]] = {}  # encodings without mutable parts
+        self._ranks: dict[int, tuple[bytes, object]] = {}  # sort keys of set elements
+        self._mutables = 0  # how often a mutable object was visited
+        self._depth: int | None = None  # how much deeper to go, while a sort key is computed
+        self._immutable: dict[type, bool] = {}
+        self._override = _fragments.Pickler(io.BytesIO()).reducer_override
+
+    def encode(self, value: Any) -> bytes:
+        kind = type(value)
+        if kind in _SCALARS and (kind is not str or len(value) <= _INLINE):
+            return self._scalar(value)
+        if id(value) in self._constants:
+            return self._constants[id(value)][0]
+        if not self._in_pickle and id(value) in self._pickled:
+            outer, self._numbers, self._in_pickle = self._numbers, {}, True
+            encoded = self.encode(value)
+            self._numbers, self._in_pickle = outer, False
+            return encoded
+        if kind not in self._immutable:
+            self._immutable[kind] = _is_immutable(kind)
+        if not self._immutable[kind]:
+            return self._mutable(value)
+        before = self._mutables
+        encoded = self._content(value)
+        if self._mutables == before:
+            self._constants[id(value)] = encoded, value
+        return encoded
+
+    def _mutable(self, value: Any) -> bytes:
+        self._mutables += 1
+        if self._depth is not None:
+            if self._depth == 0:
+                return _node("deep")
+            self._depth -= 1
+            encoded = self._content(value)
+            self._depth += 1
+            return encoded
+        if self._in_pickle or type(value).__eq__ is object.__eq__:  # type: ignore[comparison-overlap,unused-ignore]
+            if id(value) in self._numbers:
+                return _node("again", self._numbers[id(value)][0])
+            self._numbers[id(value)] = len(self._numbers), value
+        return self._content(value)
+
+    def _scalar(self, value: Any) -> bytes:
+        data = marshal.dumps(value, _MARSHAL)
+        text = self._stable_text(value) if self._may_have_path(data) else None
+        return _shorten(data) if text is None else _node("text", text)
+
+    def _may_have_path(self, data: bytes) -> bool:
+        return self._paths is not None and self._paths.occur_in(data)
+
+    def _stable_text(self, value: object) -> str | None:
+        """Returns a string with placeholders for the engine's paths, or None if it has none."""
+        if type(value) is not str or self._paths is None:
+            return None
+        text, local = self._paths.replace(value)
+        self.local = self.local or local
+        return None if text == value.replace("\0", "\0\0") else text
+
+    def _content(self, value: Any) -> bytes:
+        kind = type(value)
+        if kind is str:
+            return self._scalar(value)
+        if kind is list or kind is tuple:
+            return self._sequence(kind.__name__, value)
+        if kind is dict:
+            return self._dict(value)
+        if kind is set or kind is frozenset:
+            return _node(kind.__name__, self._set(value))
+        if kind is bytes or kind is bytearray:
+            return _node(kind.__name__, _encoder.sha256(value))
+        return self._object(value)
+
+    def _sequence(self, tag: str, items: list[Any] | tuple[Any, ...]) -> bytes:
+        if _SCALARS.issuperset(map(type, items)):
+            data = marshal.dumps(items, _MARSHAL)
+            if not (self._may_have_path(data) and any(map(self._stable_text, items))):
+                return _node(tag, _shorten(data))
+        return _node(tag, [self.encode(item) for item in items])
+
+    def _dict(self, value: dict[Any, Any]) -> bytes:
+        keys = list(value) if self._in_pickle else self._ordered(value)
+        return _node("dict", self._sequence("keys", keys), self._sequence("values", [value[each] for each in keys]))
+
+    def _set(self, items: Collection[Any]) -> bytes:
+        if self._depth is not None:
+            return _node("elements", sorted(map(self.encode, items)))
+        return self._sequence("elements", self._ordered(items))
+
+    def _ordered(self, items: Collection[Any]) -> list[Any]:
+        return sorted(items, key=self._rank)
+
+    def _rank(self, item: Any) -> bytes:
+        """Returns a sort key that does not depend on which objects were visited before."""
+        if type(item) in _SCALARS or self._depth is not None:
+            return self.encode(item)
+        if id(item) not in self._ranks:
+            outer, self._constants, self._depth = self._constants, {}, _ORDER_DEPTH
+            self._ranks[id(item)] = self.encode(item), item
+            self._constants, self._depth = outer, None
+        return self._ranks[id(item)][0]
+
+    def _object(self, value: Any) -> bytes:
+        kind = type(value)
+        reduced = self._override(value)
+        if reduced is NotImplemented:
+            if isinstance(value, (type, FunctionType)):
+                return self._global(value.__module__, value.__qualname__)
+            if (parts := self._stable_parts(value)) is not None:
+                return _node("parts", self.encode(kind), *parts)
+            registered = copyreg.dispatch_table.get(kind)
+            reduced = registered(value) if registered else value.__reduce_ex__(4)
+        if isinstance(reduced, str):
+            return self._global(getattr(value, "__module__", None) or kind.__module__, reduced)
+        make, arguments, state, items, pairs, setter = (*reduced, None, None, None, None)[:6]
+        if kind.__module__.startswith("pandas."):
+            state = _without_cache(state)
+        if pairs is not None and not self._in_pickle and not _is_a(kind, "collections", "OrderedDict"):
+            pairs = sorted(pairs, key=lambda pair: self._rank(pair[0]))
+        return _node(
+            "object",
+            self._function(make),
+            self.encode(arguments),
+            self._dict(state) if type(state) is dict else self.encode(state),
+            items is not None and self._sequence("items", list(items)),
+            pairs is not None and self._sequence("pairs", [part for pair in pairs for part in pair]),
+            setter is not None and self._function(setter),
+        )
+
+    def _function(self, function: Any) -> bytes:
+        """Encodes a function that rebuilds objects. Unlike an argument, it has no identity."""
+        return self.encode(function) if isinstance(function, type) else self._content(function)
+
+    def _global(self, module: str, name: str) -> bytes:
+        return _node("global", "pathlib" if module == "pathlib._local" else module, name)  # Python 3.13
+
+    def _stable_parts(self, value: Any) -> Iterable[bytes] | None:
+        """Returns the parts of an object whose pickle is not stable, or None for other objects."""
+        kind: Any = type(value)
+        if isinstance(value, (set, frozenset)):
+            if kind.__reduce__ not in (set.__reduce__, frozenset.__reduce__):
+                return None
+            return self._set(value), self.encode(value.__reduce_ex__(4)[2:])
+        if kind.__module__ in ("pathlib", "pathlib._local") and _is_a(kind, "pathlib", "PurePath"):
+            return [self.encode(str(value))]
+        if _is_a(kind, "enum", "Enum"):
+            return self.encode(value.name), self.encode(value.name or value.value)
+        if _is_a(kind, "coflux._streams", "Stream"):
+            return [self.encode(value._wire())]
+        if kind is getattr(sys.modules.get("pandas"), "DataFrame", None):
+            numpy = sys.modules["numpy"]
+            columns = (each.to_numpy() if isinstance(each.dtype, numpy.dtype) else each.array for _, each in value.items())
+            flags = value.flags.allows_duplicate_labels
+            return [*map(self.encode, (value.columns, value.index, value.attrs, flags)), *map(self._content, columns)]
+        return None
+
+
+def _without_cache(state: Any) -> Any:
+    """Removes from the state of a pandas object the properties that were computed on demand."""
+    if type(state) is tuple:
+        return tuple(map(_without_cache, state))
+    return {name: part for name, part in state.items() if name != "_cache"} if type(state) is dict else state

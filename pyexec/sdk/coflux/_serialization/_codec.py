@@ -1,0 +1,220 @@
+"""Python values to the wire and back (adapter protocol 3, typed wrappers)."""
+
+from __future__ import annotations
+
+import sys
+
+from coflux import _json
+from coflux._serialization._encoder import Encoder, write_file
+from coflux._parameters import DEFAULT
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
+
+    from coflux._serialization._encoder import References
+    from coflux._serialization._engine_paths import EnginePaths
+
+# A payload above this goes into a file.
+INLINE_LIMIT = 65536
+
+
+def serialize(
+    value: object, directory: str, *, source: str = "", keyed: bool = False, shown: bool = False,
+    canonical: bool = False, paths: EnginePaths | None = None,
+) -> dict[str, object]:  # fmt: skip
+    """The wire value; its fragments, and above the limit its text, are put into new files in the directory.
+
+    source begins the sentence that refuses what cannot be passed on, for example "rows() returned". keyed adds the key
+    by which a cache finds equal values. shown is for values that only people read: what cannot be passed on is described.
+    canonical adds the key of _canonical where the ordinary one is unstable or has one of the paths.
+    """
+    files = sys.modules.get("coflux._files")
+    if files is not None and not shown and files.keeper.get() is None:
+        with files.passing():
+            return serialize(value, directory, source=source, keyed=keyed, canonical=canonical, paths=paths)
+    encoder = Encoder(value, directory, source, keyed, shown)
+    try:
+        encoded = encoder.encode_top()
+        text = _json.dumps(encoded)
+    except RecursionError:
+        raise ValueError("the value contains itself or is nested too deeply to be passed") from None
+    wire: dict[str, object] = {"type": "inline", "format": "json", "value": encoded, "references": encoder.references}
+    if (encoder.classes or encoder.shared) and not shown:
+        from coflux._serialization import _fragments
+
+        _fragments.add_exact(wire, value, encoder)
+    if keyed and (encoder.classes or encoder.reordered or encoder.alike or encoder.notes or encoder.shared):
+        wire["key"] = encoder.key(encoded)
+    if canonical and (encoder.unstable() or paths is not None and paths.occur_in(encoder.alike or text)):
+        from coflux._serialization import _canonical
+
+        if found := _canonical.key(value, () if encoder.alike else encoder.referred, paths):
+            wire["canonical"], wire["local"] = found
+    if encoder.notes:  # which are no part of the key
+        for reference, notes in encoder.notes:
+            reference.update(notes)
+        text = _json.dumps(encoded)
+    if len(text) > INLINE_LIMIT:
+        del wire["value"]
+        wire.update(type="file", path=write_file(text, directory, ".json"))
+    return wire
+
+
+def deserialize(value: dict[str, Any] | None) -> Any:
+    """The Python value of a wire value; an unknown kind of value counts as null."""
+    if value is None or value.get("type") not in ("inline", "file"):
+        return None
+    if value.get("format", "json") != "json":
+        from coflux._serialization import _fragments
+
+        return _fragments.decode_legacy(value)
+    references = value.get("references") or []
+    if is_exact(value):
+        from coflux._serialization import _fragments
+
+        return _fragments.decode_exact(value, references, notes_in(plain(value)))
+    return decode(plain(value), references)
+
+
+def is_exact(value: dict[str, Any]) -> bool:
+    """Whether a value lies beside its JSON as Python has pickled it."""
+    references = value.get("references") or [[]]
+    return "exact" in value or references[-1][:2] == ["fragment", "exact"]
+
+
+def plain(value: dict[str, Any] | None) -> Any:
+    """The JSON of a wire value as it is."""
+    if value is None or value.get("type") not in ("inline", "file"):
+        return None
+    if value["type"] == "inline":
+        return value.get("value")
+    with open(value["path"], "rb") as file:
+        return _json.loads(file.read())
+
+
+def notes_in(value: Any) -> dict[int, dict[str, Any]]:
+    """The references in the JSON of a value that say who has made it, or that they are a File, by their index."""
+    if isinstance(value, dict) and value.get("type") == "ref":
+        return {value["index"]: value} if value.get("made") or value.get("file") else {}
+    found = {}
+    for part in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
+        if isinstance(part, (dict, list)):
+            found.update(notes_in(part))
+    return found
+
+
+def decode(value: Any, references: References) -> Any:
+    if isinstance(value, list):
+        return [decode(item, references) for item in value]
+    if not isinstance(value, dict):
+        return value
+    kind = value.get("type")
+    decoder = _DECODERS.get(kind) if isinstance(kind, str) else None
+    return decoder(value, references) if decoder else value
+
+
+def _dict(value: dict[str, Any], references: References) -> dict[Any, Any]:
+    items = [decode(item, references) for item in value["items"]]
+    return dict(zip(items[::2], items[1::2]))
+
+
+def _ref(value: dict[str, Any], references: References) -> Any:
+    index = value.get("index")
+    if not isinstance(index, int) or not 0 <= index < len(references) or not references[index]:
+        return None
+    kind, *parts = references[index]
+    parts += [None] * 4
+    if kind == "fragment":
+        from coflux._serialization import _fragments
+
+        return _fragments.decode(parts[0], parts[1], parts[3] or {}, made=value.get("made"))
+    from coflux import _handles
+
+    if kind == "execution":
+        return _handles.Execution(parts[0], parts[1], parts[2])
+    if kind == "input":
+        return _handles.Input(parts[0])
+    if kind == "asset":
+        from coflux import _assets
+
+        asset = _assets.Asset(parts[0], _assets.AssetMetadata(parts[1] or None, parts[2] or 0, parts[3] or 0))
+        asset._origin = value.get("origin")
+        if not value.get("file"):
+            return asset
+        from coflux import _files
+
+        return _files.fetch(asset)
+    raise TypeError(f"a reference of kind {kind} is not known to this version of the package")
+
+
+def moment(value: Any, kind: Any) -> Any:
+    """The date, time or datetime that a text stands for, if that is what is wanted."""
+    if kind not in _moments() or not isinstance(value, str):
+        return value
+    if value.endswith("Z"):  # Python 3.10 does not know it
+        value = value[:-1] + "+00:00"
+    return kind.fromisoformat(value)
+
+
+def _moments() -> tuple[type, ...]:
+    datetime = sys.modules.get("datetime")
+    return () if datetime is None else (datetime.datetime, datetime.date, datetime.time)
+
+
+def _moment(value: dict[str, Any], references: References) -> Any:
+    import datetime
+
+    found = moment(value["value"], getattr(datetime, value["type"]))
+    if value.get("zone"):
+        import zoneinfo
+
+        found = found.replace(tzinfo=zoneinfo.ZoneInfo(value["zone"]))
+    return found.replace(fold=1) if value.get("fold") else found
+
+
+def _set(value: dict[str, Any], references: References) -> Any:
+    items = [decode(item, references) for item in value["items"]]
+    return frozenset(items) if value.get("frozen") else set(items)
+
+
+def _duration(value: dict[str, Any], references: References) -> Any:
+    import datetime
+
+    return datetime.timedelta(seconds=value["value"])
+
+
+def _decimal(value: dict[str, Any], references: References) -> Any:
+    import decimal
+
+    return decimal.Decimal(value["value"])
+
+
+def _uuid(value: dict[str, Any], references: References) -> Any:
+    import uuid
+
+    return uuid.UUID(value["value"])
+
+
+def _stream(value: dict[str, Any], references: References) -> Any:
+    from coflux import _streams
+
+    return _streams.Stream(value["id"], **value.get("stride") or {})
+
+
+_DECODERS: dict[str, Callable[[dict[str, Any], References], Any]] = {
+    "dict": _dict,
+    "set": _set,
+    "tuple": lambda value, references: tuple(decode(item, references) for item in value["items"]),
+    "datetime": _moment,
+    "date": _moment,
+    "time": _moment,
+    "duration": _duration,
+    "decimal": _decimal,
+    "uuid": _uuid,
+    "stream": _stream,
+    "ref": _ref,
+    "default": lambda value, references: DEFAULT,
+}

@@ -1,0 +1,448 @@
+"""Python values to the wire (adapter protocol 3, typed wrappers)."""
+
+from __future__ import annotations
+
+import os
+import sys
+from itertools import count
+
+from coflux import _json
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+    from typing import Any, TypeAlias
+
+    References: TypeAlias = list[list[Any]]
+
+_files = count(1)
+
+# A value with more fragments than MANY that are smaller than SMALL bytes is pickled as a whole.
+MANY, SMALL = 32, 4096
+
+# A value with more items than this is pickled as a whole, which takes a tenth of the time.
+ITEMS = 250_000
+
+# Of a value that was pickled: up to this size its text is sent as well, if that has at most so many characters.
+PRINTED, CHARACTERS = 512, 100
+
+# The packages with tables of which people see the beginning (_dataframe_preview).
+TABLES = ("pandas", "polars", "pyarrow")
+
+# Up to this size, the JSON of a model is sent for people to read.
+SHOWN = 16384
+
+
+class Unpicklable(Exception):
+    """Says what a value is that cannot be passed on, and what to write instead."""
+
+
+class Large(Exception):
+    """Says that a value has to be pickled as a whole."""
+
+
+class Encoder:
+    """Encodes one value.
+
+    JSON has forms for the built-in types. Objects of their subclasses get the form of the built-in type, which people and
+    other programs can read, and so do dataclasses, enums and numbers of numpy; for Python, serialize adds the value as it is.
+    Everything else is a reference.
+    """
+
+    def __init__(self, top: object, directory: str, source: str, keyed: bool, shown: bool) -> None:
+        self.top = top
+        self.directory = directory
+        self.source = source
+        self.references: References = []
+        self.referred: dict[int, tuple[int, object]] = {}  # by id: the index of an object's reference, and the object
+        self.classes: list[bytes] = []  # what the JSON does not say about objects of subclasses
+        self.reordered: list[tuple[dict[str, object], list[object]]] = []  # dicts, and their items in sorted order
+        self.notes: list[tuple[dict[str, object], dict[str, object]]] = []  # references, and what is said of them beside the key
+        self.shared = False  # a list, dict or set is in the value more than once
+        self.frozen = False  # the value has a frozenset, whose repr cannot be used to sort it
+        self._met: set[int] = set()  # the ids of those that were encoded
+        self._keyed = keyed
+        self._shown = shown
+        self.small = 0  # how many fragments are
+        self.items = 0  # of all lists, dicts and so on
+        self.alike = b""  # of a value that is pickled as a whole: the same for equal values
+        self._plain = False  # alike is the same in every process
+        self._not_finite: dict[str, dict[str, object]] = {}
+        self._within: set[int] = set()  # the dataclasses whose fields are being encoded, by id
+
+    def encode(self, value: Any) -> object:
+        kind = type(value)
+        if value is None or kind is str or kind is int or kind is bool:
+            return value
+        for base, encode in _CONTAINERS:
+            if isinstance(value, base):
+                if kind is not base:
+                    self.inexact(value)
+                return encode(self, value)
+        known = self._scalar(value) or self._model(value)
+        if known:
+            return known
+        readable = value if self._keyed else _readable(value)  # keys are made of the object itself
+        return self._reference(value) if readable is value else self._instead(value, readable)
+
+    def _instead(self, value: object, readable: object) -> object:
+        """The JSON of what people read instead of an object."""
+        if id(value) in self._within:
+            raise Large  # it contains itself
+        self._grow(4)
+        self.inexact(value)
+        self._within.add(id(value))
+        try:
+            encoded = self.encode(readable)
+        except Exception:  # Large, nested too deeply, or a part that fails: pickling may succeed all the same
+            raise Large from None
+        self._within.discard(id(value))
+        return encoded
+
+    def encode_top(self) -> object:
+        try:
+            return self.encode(self.top)
+        except Large:
+            pass
+        return self.as_one()
+
+    def as_one(self) -> object:
+        """The whole value as one fragment; the handles and assets in it are references too, so that the engine knows them."""
+        for reference in self.references:
+            if reference[0] == "fragment":
+                os.unlink(reference[2])
+        self.references.clear()
+        self.referred.clear()
+        self._within.clear()
+        self.shared = False
+        self.classes, self.reordered, self.notes, self.small = [], [], [], 0
+        return self._reference(self.top, self._all)
+
+    def _all(self, value: Any, directory: str) -> tuple[str, str, dict[str, str]]:
+        from coflux._serialization import _fragments
+
+        format, path, metadata = _fragments.pickled(value, directory, self._named)
+        if not self._keyed or self._shown:
+            return format, path, metadata
+        self.alike, self._plain = _fragments.alike(value)
+        return "exact", path, metadata  # which is no part of the key
+
+    def _named(self, value: Any) -> Any:
+        """Pickles a handle or an asset, and refers to it."""
+        self.references.append(self._made(value))
+        return value.__reduce_ex__(4)
+
+    def _grow(self, items: int) -> None:
+        self.items += items
+        if self.items > ITEMS and not self._shown:
+            raise Large
+
+    def key(self, encoded: object) -> str:
+        """The hash of the JSON with all dicts sorted, and of what the JSON leaves out."""
+        if self.alike:
+            return sha256(self.alike)
+        for wrapper, items in self.reordered:
+            wrapper["items"], items[:] = items[:], wrapper["items"]  # type: ignore[call-overload]
+        text = _json.dumps(encoded)
+        for wrapper, items in self.reordered:
+            wrapper["items"], items[:] = items[:], wrapper["items"]  # type: ignore[call-overload]
+        return sha256(b"\n".join([text, *self.classes]))
+
+    def unstable(self) -> bool:
+        """Whether an equal value may have another key, so that a canonical key is worth its cost."""
+        if self.alike:
+            return not self._plain
+        pickled = any(reference[0] == "fragment" and reference[1] != "bytes" for reference in self.references)
+        return pickled or self.frozen or bool(self.classes)
+
+    def inexact(self, value: Any) -> None:
+        """Notes that the JSON does not say all about the value."""
+        if not self._keyed or self._shown:
+            self.classes = [b""]
+            return
+        from coflux._serialization import _fragments
+
+        self.classes.append(_fragments.beside_json(value))
+
+    def _meet(self, value: object) -> None:
+        if id(value) in self._met:
+            self.shared = True
+        self._met.add(id(value))
+
+    def _text(self, value: str) -> str:
+        return str.__str__(value)
+
+    def _whole(self, value: int) -> int:
+        return int(value)
+
+    def _float(self, value: float) -> object:
+        return float(value) if value - value == 0 else self._no_number(float(value))
+
+    def _list(self, value: list[Any]) -> list[object]:
+        self._grow(len(value))
+        self._meet(value)
+        return [self.encode(item) for item in value]
+
+    def _tuple(self, value: tuple[Any, ...]) -> dict[str, object]:
+        self._grow(len(value))
+        return {"type": "tuple", "items": [self.encode(item) for item in value]}
+
+    def _set(self, value: set[Any]) -> dict[str, object]:
+        self._grow(len(value))
+        self._meet(value)
+        return {"type": "set", "items": [self.encode(item) for item in ordered(value)]}
+
+    def _frozenset(self, value: frozenset[Any]) -> dict[str, object]:
+        self._grow(len(value))
+        self.frozen = True
+        return {"type": "set", "items": [self.encode(item) for item in ordered(value)], "frozen": True}
+
+    def _dict(self, value: dict[Any, Any]) -> dict[str, object]:
+        self._grow(2 * len(value))
+        self._meet(value)
+        wrapper: dict[str, object] = {"type": "dict", "items": []}
+        if not self._keyed or "collections" in sys.modules and isinstance(value, sys.modules["collections"].OrderedDict):
+            wrapper["items"] = [self.encode(part) for pair in value.items() for part in pair]
+            return wrapper
+        keys = list(value)
+        order = ordered(keys)
+        in_order = [part for key in order for part in (self.encode(key), self.encode(value[key]))]
+        wrapper["items"] = in_order
+        if order != keys:  # references are numbered in sorted order all the same, as they are for equal dicts
+            places = {key: 2 * place for place, key in enumerate(order)}
+            wrapper["items"] = [part for key in keys for part in in_order[places[key] : places[key] + 2]]
+            self.reordered.append((wrapper, in_order))
+        return wrapper
+
+    def _scalar(self, value: Any) -> dict[str, object] | None:
+        # A value of these classes exists only if its module was imported, so nothing is imported for the question.
+        if "datetime" in sys.modules:
+            datetime = sys.modules["datetime"]
+            for name in ("datetime", "date", "time"):
+                if isinstance(value, getattr(datetime, name)):
+                    return None if value != value else self._moment(name, getattr(datetime, name), value)  # NaT of pandas
+            if isinstance(value, datetime.timedelta):
+                seconds = value.total_seconds()
+                largest = abs(value.days) >= 999999999  # of which the seconds may be rounded up to too many
+                if type(value) is not datetime.timedelta or largest or datetime.timedelta(seconds=seconds) != value:
+                    self.inexact(value)
+                return {"type": "duration", "value": seconds}
+        for module, name in (("decimal", "Decimal"), ("uuid", "UUID")):
+            if module in sys.modules and isinstance(value, getattr(sys.modules[module], name)):
+                if type(value) is not getattr(sys.modules[module], name):
+                    self.inexact(value)
+                return {"type": module, "value": str(value)}
+        if "coflux._streams" in sys.modules and isinstance(value, sys.modules["coflux._streams"].Stream):
+            return value._wire()  # type: ignore[no-any-return]
+        if "coflux._files" in sys.modules and isinstance(value, sys.modules["coflux._files"].File) and not self._shown:
+            asset = sys.modules["coflux._files"].kept(value)
+            self.referred[id(value)] = len(self.references), value
+            wrapper = {**self._refer(self._made(asset)), "file": True}
+            if value._origin:
+                self.notes.append((wrapper, {"origin": value._origin}))
+            return wrapper
+        return None
+
+    def _model(self, value: Any) -> object:
+        """What people read of a pydantic model. None if it has no such form, an empty one, or a large one that no cache needs."""
+        model = getattr(sys.modules.get("pydantic"), "BaseModel", None)
+        if model is None or not isinstance(value, model):
+            return None
+        self._grow(16)  # it takes as long as so many items
+        try:
+            text = value.model_dump_json(warnings=False)
+        except Exception:  # version 1 of pydantic, or a field that JSON cannot hold
+            return None
+        shown = _json.loads(text.encode()) if len(text) <= SHOWN or self._keyed else None
+        if not shown:
+            return None
+        self.inexact(value)
+        return self.encode(shown)
+
+    def _moment(self, name: str, kind: Any, value: Any) -> dict[str, object]:
+        wrapper: dict[str, object] = {"type": name, "value": value.isoformat()}
+        zone: Any = getattr(value, "tzinfo", None)
+        if getattr(value, "fold", 0):
+            wrapper["fold"] = 1
+        if type(value) is kind and type(zone).__name__ == "ZoneInfo" and zone.key:
+            wrapper["zone"] = zone.key
+        elif type(value) is not kind or zone is not None and repr(zone) != repr(kind.fromisoformat(wrapper["value"]).tzinfo):
+            self.inexact(value)
+        return wrapper
+
+    def _no_number(self, value: float) -> dict[str, object]:
+        """NaN and the infinities, which JSON does not have; of each one fragment is enough."""
+        name = repr(value)
+        if name not in self._not_finite:
+            from coflux._serialization import _fragments
+
+            self._not_finite[name] = self._refer(self._fragment(*_fragments.pickled(value, self.directory)))
+        return self._not_finite[name]
+
+    def _reference(self, value: Any, pickled: Callable[[Any, str], tuple[str, str, dict[str, str]]] | None = None) -> object:
+        if id(value) in self.referred and self._is_itself(value):
+            raise Large
+        try:
+            reference = self._made(value) if pickled is None else self._fragment(*pickled(value, self.directory))
+        except Unpicklable as exc:
+            if self._shown:
+                return repr(value)
+            if self._within:
+                raise Large from None  # the object around it may leave that out when it is pickled
+            raise TypeError(f"{self.source or 'this is'} {'' if value is self.top else 'a value with '}{exc}") from None
+        self.referred[id(value)] = len(self.references), value
+        wrapper = self._refer(reference)
+        if reference[0] == "fragment" and reference[1] in ("pickle", "exact"):
+            self._note(wrapper, value, reference[3])
+        return wrapper
+
+    def _note(self, wrapper: dict[str, object], value: Any, size: int) -> None:
+        from coflux._serialization import _package_versions
+
+        notes: dict[str, object] = {}
+        if size <= PRINTED and (text := printed(value)):
+            notes["text"] = text
+        if not self._keyed and type(value).__module__.partition(".")[0] in TABLES:
+            from coflux._serialization import _dataframe_preview
+
+            if table := _dataframe_preview.shown(value):
+                notes["table"] = table
+        if not self._shown and (made := _package_versions.made(value)):
+            notes["made"] = made
+        if notes:
+            self.notes.append((wrapper, notes))
+
+    def _is_itself(self, value: Any) -> bool:
+        """Whether the object equals no other, so that it has to stay one object where a value has it twice."""
+        kind: Any = type(value)
+        if self._shown or kind.__eq__ is not object.__eq__ or isinstance(value, (type, type(write_file))):
+            return False
+        return not ("enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum))
+
+    def _made(self, value: Any) -> list[Any]:
+        """The reference to a value that has no JSON of its own."""
+        from coflux._handles import Execution, Input
+
+        if isinstance(value, Execution):
+            return ["execution", value.id, value.module, value.target]
+        if isinstance(value, Input):
+            return ["input", value.id]
+        if "coflux._assets" in sys.modules and isinstance(value, sys.modules["coflux._assets"].Asset):
+            return ["asset", value.id, *value.metadata]
+        if isinstance(value, (bytes, bytearray)):
+            if type(value) not in (bytes, bytearray):
+                self.inexact(value)
+            metadata = {"type": "bytearray"} if isinstance(value, bytearray) else {}
+            return self._fragment("bytes", write_file(value, self.directory, ".bin"), metadata)
+        from coflux._serialization import _fragments
+
+        return self._fragment(*_fragments.pickled(value, self.directory))
+
+    def _refer(self, reference: list[Any]) -> dict[str, object]:
+        self.references.append(reference)
+        if self.small > MANY:
+            raise Large
+        return {"type": "ref", "index": len(self.references) - 1}
+
+    def _fragment(self, format: str, path: str, metadata: dict[str, str]) -> list[Any]:
+        size = os.path.getsize(path)
+        self.small += size < SMALL
+        return ["fragment", format, path, size, metadata]
+
+
+# The built-in types of which others are made, with their JSON. What is a float here may be one of numpy.
+_CONTAINERS: tuple[tuple[type, Callable[[Encoder, Any], object]], ...] = (
+    (float, Encoder._float),
+    (list, Encoder._list),
+    (dict, Encoder._dict),
+    (tuple, Encoder._tuple),
+    (str, Encoder._text),
+    (int, Encoder._whole),
+    (set, Encoder._set),
+    (frozenset, Encoder._frozenset),
+)
+
+
+def printed(value: Any) -> str:
+    """How Python prints a small value of its own library, an enum or a dataclass; "" for others, which may take long or tell too much."""
+    kind: Any = type(value)
+    if "enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum) and value.name:
+        return f"{kind.__name__}.{value.name}"
+    if "pathlib" in sys.modules and isinstance(value, sys.modules["pathlib"].PurePath):
+        return str(value) if len(str(value)) <= 2 * CHARACTERS else ""
+    if kind.__module__.partition(".")[0] not in sys.stdlib_module_names and not hasattr(kind, "__dataclass_fields__"):
+        return ""
+    try:
+        text = repr(value)
+    except Exception:
+        return ""
+    return "" if len(text) > CHARACTERS or "\n" in text or " at 0x" in text else text
+
+
+def called(name: str, arguments: Iterable[Any]) -> str:
+    """A call as people read it: read("b.csv")."""
+    texts = []
+    for value in arguments:
+        if type(value) is str:
+            text = _json.dumps(value[:CHARACTERS]).decode()
+        elif value is None or type(value) in (int, float, bool):
+            text = repr(value)
+        else:
+            text = printed(value) if sys.getsizeof(value) <= PRINTED else ""
+        texts.append(text or "…")
+    return f"{name}({', '.join(texts)})"
+
+
+def _readable(value: Any) -> object:
+    """What people read instead of an object that JSON does not have; the object itself if there is nothing."""
+    kind = type(value)
+    if "<locals>" in kind.__qualname__:
+        return value  # it cannot be pickled
+    if "enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum):
+        return value.value if type(value.value) in (str, int, float, bool) else value.name
+    if "pathlib" in sys.modules and isinstance(value, sys.modules["pathlib"].PurePath):
+        return str(value)
+    if kind.__name__ in ("dict_keys", "dict_values", "dict_items"):
+        return list(value)
+    number = getattr(sys.modules.get("numpy"), "number", None)
+    if number is not None and isinstance(value, (number, sys.modules["numpy"].bool_)):
+        plain = value.item()
+        return plain if type(plain) in (int, float, bool) else value
+    if not hasattr(kind, "__dataclass_fields__"):
+        return value
+    try:
+        shown = {field.name: getattr(value, field.name, None) for field in sys.modules["dataclasses"].fields(value) if field.repr}
+    except Exception:  # for example, SQLAlchemy loads some fields when they are read, which needs a session
+        return value
+    large = any(isinstance(part, (str, list, dict, tuple, set, frozenset)) and len(part) > SHOWN for part in shown.values())
+    return value if large else shown
+
+
+def ordered(values: Iterable[Any]) -> list[Any]:
+    """Equal sets, or the keys of equal dicts, in the same order; texts in the order in which the engine sorts them."""
+    return sorted(values, key=None if set(map(type, values)) == {str} else repr)
+
+
+def sha256(data: bytes | bytearray) -> str:
+    """The hex digest. Importing hashlib takes a millisecond, which pays off only for large data."""
+    name = "_sha2" if sys.version_info >= (3, 12) else "_sha256"
+    try:
+        module = __import__("hashlib" if len(data) > 1 << 18 or "hashlib" in sys.modules else name)
+    except ImportError:
+        module = __import__("hashlib")
+    return str(module.sha256(data).hexdigest())
+
+
+def write_file(data: bytes | bytearray, directory: str, suffix: str) -> str:
+    """A new file that the engine takes over when it is sent."""
+    if not os.path.isdir(directory):  # it is made for the first one
+        os.makedirs(directory, 0o700, exist_ok=True)
+    path = os.path.join(directory, f"coflux_{os.getpid()}_{next(_files)}_{os.urandom(4).hex()}{suffix}")
+    with open(path, "xb", opener=_private) as file:
+        file.write(data)
+    return path
+
+
+def _private(path: str, flags: int) -> int:
+    return os.open(path, flags, 0o600)

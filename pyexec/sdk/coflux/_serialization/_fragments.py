@@ -1,0 +1,281 @@
+"""Values that travel beside the JSON, in files of their own: what only pickle can write, and bytes."""
+
+from __future__ import annotations
+
+import binascii
+import copyreg
+import io
+import pickle
+import sys
+from _operator import getitem
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from coflux import _failures, _json
+from coflux._package import MOVED
+from coflux._serialization import _codec, _encoder
+
+
+# A value as it is, beside its JSON: up to this size within the message, above it in a file.
+EXACT_LIMIT = 2048
+
+_PLAIN = frozenset((dict, list, tuple, set, bool, bytes))
+
+# What to write instead of things that live in one process.
+_INSTEAD = {
+    "generator": "use list(...), or coflux.stream(...) to hand over each item as soon as it is there",
+    "async_generator": "use [item async for item in ...]",
+    "coroutine": "await it",
+    "map": "use list(...)",
+    "filter": "use list(...)",
+    "zip": "use list(...)",
+    "Cursor": "use list(...)",
+    "memoryview": "use bytes(...)",
+    "type": "define the class at the top level of a module",
+    "module": "import the module where it is used",
+    "TextIOWrapper": "pass the path of the file, or an asset",
+    "BufferedReader": "pass the path of the file, or an asset",
+    "BufferedWriter": "pass the path of the file, or an asset",
+}
+
+
+def unpicklable(value: Any, exc: Exception) -> _encoder.Unpicklable:
+    kind = type(value).__name__
+    base = next((base.__name__ for base in (dict, list, tuple) if isinstance(value, base) and type(value) is not base), None)
+    instead = _INSTEAD["type"] if "<locals>" in type(value).__qualname__ else _INSTEAD.get(kind) or f"it cannot be pickled ({exc})" + (f"; use {base}(...)" if base else "")
+    return _encoder.Unpicklable(f"{'an' if kind[0] in 'aeiouAEIOU' else 'a'} {kind}, which cannot leave its process: {instead}")
+
+
+class _Names:
+    """A set of names that is pickled in the same order in every process."""
+
+    def __init__(self, names: set[str]) -> None:
+        self.names = names
+
+    def __reduce__(self) -> tuple[type, tuple[list[str]]]:
+        return set, (sorted(self.names),)
+
+
+class Pickler(_failures.Pickler):
+    """Pickles generic models of pydantic too, and equal models alike."""
+
+    def reducer_override(self, obj: Any) -> Any:
+        if isinstance(obj, type):
+            generic = obj.__dict__.get("__pydantic_generic_metadata__") or {}
+            return (getitem, (generic["origin"], generic["args"])) if generic.get("origin") else NotImplemented
+        if not _is_model(obj):
+            return super().reducer_override(obj)
+        reduced = obj.__reduce_ex__(4)
+        state = reduced[2] if len(reduced) > 2 else None
+        if isinstance(state, dict) and isinstance(state.get("__pydantic_fields_set__"), set):
+            state = {**state, "__pydantic_fields_set__": _Names(state["__pydantic_fields_set__"])}
+            return (*reduced[:2], state, *reduced[3:])
+        return reduced
+
+
+def _is_model(value: object) -> bool:
+    model = getattr(sys.modules.get("pydantic"), "BaseModel", None)
+    return model is not None and isinstance(value, model)
+
+
+def _dumps(value: Any, named: Callable[[Any], Any] | None = None) -> bytes:
+    protocol = 5 if type(value).__name__ == "DataFrame" else 4  # 5 copies tables once less; keys of caches depend on it
+    out = io.BytesIO()
+    pickler = (Pickler if "pydantic" in sys.modules else _failures.Pickler)(out, protocol)
+    if named is not None:
+        kinds = (("coflux._handles", "Execution"), ("coflux._handles", "Input"), ("coflux._assets", "Asset"))
+        named_types = {getattr(sys.modules[module], name): named for module, name in kinds if module in sys.modules}
+        pickler.dispatch_table = {**copyreg.dispatch_table, **named_types}
+    pickler.dump(value)
+    return out.getvalue()
+
+
+class _Alike(Pickler):
+    """Pickles equal values alike: in whatever order their dicts and sets are, and whether equal parts are one object or several."""
+
+    def __init__(self, file: io.BytesIO) -> None:
+        super().__init__(file, 4)
+        self.fast = True  # it does not remember objects, so it refuses those that contain themselves
+        self.seen: dict[int, tuple[int, object]] = {}  # objects that equal no other, by id
+        self.plain = True  # it has met only built-in types, which it pickles alike in every process
+
+    def persistent_id(self, obj: Any) -> object:
+        kind: Any = type(obj)
+        if kind is str or kind is int or kind is float or obj is None:
+            return None
+        if kind not in _PLAIN:
+            self.plain = False
+        if kind is dict:
+            return [part for key in _encoder.ordered(obj) for part in (key, obj[key])]
+        if kind is set or kind is frozenset:
+            return [kind.__name__, _encoder.ordered(obj)]
+        if kind.__eq__ is not object.__eq__:
+            return None
+        if id(obj) in self.seen:
+            return self.seen[id(obj)][0]
+        self.seen[id(obj)] = len(self.seen), obj
+        return None
+
+
+def alike(value: Any) -> tuple[bytes, bool]:
+    """The same for equal values, to make keys of, and whether that holds in every process."""
+    out = io.BytesIO()
+    pickler = _Alike(out)
+    try:
+        pickler.dump(value)
+    except ValueError:
+        return _dumps(value), False
+    return out.getvalue(), pickler.plain
+
+
+class _Exact(Pickler):
+    """Pickles a value without what its JSON refers to already."""
+
+    referred: dict[int, tuple[int, object]]
+
+    def persistent_id(self, obj: object) -> int | None:
+        found = self.referred.get(id(obj))
+        if found is None or "__orig_class__" in getattr(obj, "__dict__", ()):  # a reference does not say of what an Input[int] is
+            return None
+        return found[0]
+
+
+def add_exact(wire: dict[str, Any], value: Any, encoder: _encoder.Encoder) -> None:
+    """Puts a value of which the JSON does not say all beside that JSON."""
+    out = io.BytesIO()
+    pickler = _Exact(out)
+    pickler.referred = encoder.referred
+    try:
+        pickler.dump(value)
+    except Exception as exc:
+        raise TypeError(f"{encoder.source or 'this is'} {unpicklable(value, exc)}") from None
+    data = out.getvalue()
+    if len(data) <= EXACT_LIMIT:
+        wire["exact"] = binascii.b2a_base64(data, newline=False).decode()
+        return
+    path = _encoder.write_file(data, encoder.directory, ".pickle")
+    encoder.references.append(["fragment", "exact", path, len(data), {"type": type(value).__name__}])
+
+
+def beside_json(value: Any) -> bytes:
+    """What the JSON of a built-in type does not say about an object of a subclass, the same for equal objects."""
+    kind = type(value)
+    name = f"{kind.__module__}.{kind.__qualname__} ".encode()
+    state = value
+    if isinstance(value, (list, dict, tuple, set, frozenset)):
+        state = vars(value) if type(value).__dictoffset__ else None
+    try:
+        if _is_model(value):
+            return name + alike(value)[0]
+        return name + pickle.dumps(state, 4) if state is not None else name
+    except Exception as exc:
+        raise TypeError(str(unpicklable(value, exc))) from None
+
+
+class _Reader(pickle.Unpickler):
+    """Reads what any supported version of Python has written."""
+
+    references: list[list[Any]] = []
+    notes: dict[int, dict[str, Any]] = {}  # the JSON of references that says more about them
+
+    def find_class(self, module: str, name: str) -> Any:
+        if module == "pathlib._local":  # its name in Python 3.13
+            module = "pathlib"
+        return super().find_class(MOVED.get((module, name), module), name)
+
+    def persistent_load(self, index: int) -> Any:
+        return _codec.decode(self.notes.get(index) or {"type": "ref", "index": index}, self.references)
+
+
+def decode_exact(value: dict[str, Any], references: list[list[Any]], notes: dict[int, dict[str, Any]]) -> Any:
+    """The value that was put beside its JSON."""
+    if "exact" in value:
+        return _load(binascii.a2b_base64(value["exact"]), references, notes=notes)
+    made = (notes.get(len(references) - 1) or {}).get("made")
+    return decode("pickle", references[-1][2], references[-1][4] or {}, references, made, notes)
+
+
+def _load(data: bytes, references: list[list[Any]], kind: str = "", notes: dict[int, dict[str, Any]] | None = None) -> Any:
+    reader = _Reader(io.BytesIO(data))
+    reader.references, reader.notes = references, notes or {}
+    try:
+        return reader.load()
+    except Exception as exc:
+        what = f"a value of the type {kind}" if kind else "a value"
+        raise ValueError(f"{what} cannot be read here: {type(exc).__name__}: {exc}") from exc
+
+
+def pickled(value: Any, directory: str, named: Callable[[Any], Any] | None = None) -> tuple[str, str, dict[str, str]]:
+    """Format, file and metadata; Unpicklable if the value cannot be written. named pickles handles and assets."""
+    try:
+        data = _dumps(value, named)
+    except Exception as exc:
+        raise unpicklable(value, exc) from exc
+    return "pickle", _encoder.write_file(data, directory, ".pickle"), {"type": type(value).__name__}
+
+
+def copied(value: Any) -> tuple[Any, int]:
+    """The value as another process would get it, and how many bytes it takes on the way."""
+    data = _dumps(value)
+    return _load(data, []), len(data)
+
+
+def decode(
+    format: str, path: str | None, metadata: dict[str, Any], references: Sequence[list[Any]] = (), made: list[Any] | None = None,
+    notes: dict[int, dict[str, Any]] | None = None,
+) -> Any:  # fmt: skip
+    """The value of a fragment; None for one without a file or of an unknown format. made is what _versions says of it."""
+    if not path or format not in ("bytes", "pickle", "json", "parquet"):
+        return None
+    if format == "parquet":
+        import pandas  # type: ignore[import-untyped,import-not-found,unused-ignore]
+
+        return pandas.read_parquet(path)
+    with open(path, "rb") as file:
+        data = file.read()
+    if format == "bytes":
+        return bytearray(data) if metadata.get("type") == "bytearray" else data
+    if format == "pickle":
+        kind = str(metadata.get("type") or "")
+        if not made:
+            return _load(data, list(references), kind, notes)
+        from coflux._serialization import _package_versions
+
+        return _package_versions.read(lambda: _load(data, list(references), kind, notes), made, kind)
+    if metadata.get("model"):
+        return _resolve(metadata["model"]).model_validate_json(data)
+    return _json.loads(data)
+
+
+def _resolve(name: str) -> Any:
+    """The class of that dotted name; it may lie inside other classes."""
+    parts = name.split(".")
+    for cut in range(len(parts) - 1, 0, -1):
+        module = ".".join(parts[:cut])
+        try:
+            __import__(module)
+        except ModuleNotFoundError as exc:
+            if exc.name is not None and (module == exc.name or module.startswith(exc.name + ".")):
+                continue
+            raise
+        found: Any = sys.modules[module]
+        for part in parts[cut:]:
+            found = getattr(found, part, None)
+        if found is not None:
+            return found
+    raise ValueError(f"the model {name} of a value cannot be found here")
+
+
+def decode_legacy(value: dict[str, Any]) -> Any:
+    """A whole value in a format of older generations."""
+    format, metadata = value.get("format"), value.get("metadata") or {}
+    if format == "pickle" and value["type"] == "inline":
+        import base64
+
+        return pickle.loads(base64.b64decode(value["value"]))
+    if format in ("pickle", "parquet") and value["type"] == "file":
+        return decode(format, value["path"], metadata)
+    if format == "pydantic":
+        model = _resolve(f"{metadata.get('model_module')}.{metadata.get('model_class')}")
+        return model.model_validate(_codec.plain(value))
+    raise ValueError(f"Unknown format '{format}'")

@@ -1,0 +1,1 @@
+"""The CSV and Excel readers behind File.rows()."""

@@ -1,0 +1,264 @@
+"""Converts a column for types=.
+
+Each value has one reading for each format that it fits: 1.200 has two, and 2,50 has one. The
+column's format is the one that fits all its values. If several fit and disagree, it is refused.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import re
+from collections.abc import Callable, Iterable, Iterator
+from datetime import date, datetime, time, timedelta, timezone
+from decimal import Decimal
+from typing import Any
+
+from coflux._sheets._table import Table, quote, row_numbers
+
+# The readings of a value, by format. A value that is the same in all formats has the key _ANY.
+Readings = dict[str, Any]
+_ANY = ""
+
+_NUMBER_TYPES: tuple[Any, ...] = (Decimal, float, int)
+_CURRENCY = re.compile(r"(?:US|[ACR])?\$|[€£¥₹₩₽₺₪]|EUR|USD|GBP|CHF|JPY|CNY|CAD|AUD|SEK|NOK|DKK|PLN|CZK|HUF|INR|BRL|zł|Kč|kr\.?|Fr\.")
+_SIGNED = re.compile(r"\((?P<parentheses>.+)\)|(?P<sign>[-+]?) *(?P<plain>.*[^-])|(?P<trailing>.+)-")
+_NUMBERS = {
+    point: re.compile(
+        rf"(?P<whole>\d*|[1-9]\d{{0,2}}(?P<group>[{group} '])\d{{3}}(?:(?P=group)\d{{3}})*{indian})(?:[{point}](?P<fraction>\d*))?(?P<exponent>[eE][-+]?\d{{1,3}})?",
+        re.ASCII,
+    )
+    for point, group, indian in [(".", ",", r"|[1-9]\d?(?:,\d\d)+,\d{3}"), (",", ".", "")]
+}
+_PLAIN_SIGNS = str.maketrans("−–’\xa0\u202f\u2009０１２３４５６７８９．，－／：", "--'   0123456789.,-/:")
+_NO_CENTS = re.compile(r"(?<=\d[.,])(?:--?|—)(?=\)?$)")  # 120,- is a whole amount, not a negative one
+_TOTAL = re.compile(r"\b(?:sub|zwischen|end)?(?:tota+l|sum|som|gesamt|celkem|razem|итог|合計|合计|小計)", re.IGNORECASE)
+_TOTAL_LABEL = re.compile(r"(?:sub|grand )?total:?|(?:zwischen|gesamt)?summe:?", re.IGNORECASE)
+
+_MONTHS = "january february march april may june july august september october november december".split()
+_TIME = r"(?P<hour>\d\d?):(?P<minute>\d\d)(?::(?P<second>\d\d)(?:[.,](?P<fraction>\d+))?)? ?(?P<half>[AP]M)? ?(?P<zone>Z|UTC|[-+]\d\d(?::?[0-5]\d)?)?"
+_DATE_AND_TIME = re.compile(rf"(?P<date>.+?)(?:(?:T|,? +){_TIME})?", re.IGNORECASE | re.ASCII)
+_DATE = re.compile(r"(\d+|[a-z]+)([-./ ]) ?(\d+|[a-z]+)[-./, ] ?(\d+)\.?|(\d{4})()(\d\d)(\d\d)", re.IGNORECASE | re.ASCII)
+_BOOLEANS = {"true": True, "yes": True, "1": True, "false": False, "no": False, "0": False}
+
+
+def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
+    """Replaces the values of a column. Empty cells stay None."""
+    values = {number: row[column] for number, row in table.rows.items() if row[column] is not None}
+
+    def refuse(number: int, problem: str) -> ValueError:
+        return ValueError(f"Row {number} of {table.source} has {quote(values[number])} in the column {column}, {problem}.")
+
+    if kind in _TYPES:
+        if kind in _NUMBER_TYPES:
+            _check_one_currency(values, refuse)
+        converted = _in_one_format(values, *_TYPES[kind], refuse)
+        if _TYPES[kind][0] in (_dates, _datetimes) and (short := next((number for number, value in values.items() if _has_short_year(value)), None)):
+            table.warnings.append(
+                f"The column {column} of {table.source} has years with two digits, which were read as 1969 to 2068: "
+                f"{quote(values[short])} in row {short} is in {converted[short].year}."
+            )
+    else:
+        converted = {}
+        for number, value in values.items():
+            try:
+                converted[number] = kind(value)
+            except (ValueError, ArithmeticError) as error:
+                raise refuse(number, "which is not a valid value there") from error
+    for number, value in converted.items():
+        table.rows[number][column] = value
+
+
+def warn_about_totals(table: Table, columns: Iterable[str]) -> None:
+    """Warns of rows that add up a converted column, because a sum would count them twice."""
+    found = sorted({number for column in columns for number in _totals(table, column)})
+    if found:
+        table.warnings.append(f"What looks like a total in {table.source} was read like any other row ({row_numbers(found)}): check that it is not counted twice.")
+
+
+def _totals(table: Table, column: str) -> Iterator[int]:
+    """Yields the rows that are called a total, or may be one and equal the sum of the rows above."""
+    amounts = {number: float(row[column]) for number, row in table.rows.items() if type(row[column]) in _NUMBER_TYPES}
+    whole = section = 0.0
+    last = max(amounts, default=0)
+    for count, (number, amount) in enumerate(amounts.items()):
+        cells = table.rows[number].values()
+        labels = [cell for cell in cells if isinstance(cell, str)]
+        may_be = any(map(_TOTAL.search, labels)) or number == last and count > 1 and None in cells
+        adds_up = amount and (math.isclose(amount, whole) or math.isclose(amount, section))
+        if may_be and adds_up or len(amounts) > 1 and any(map(_TOTAL_LABEL.fullmatch, labels)):
+            section = 0.0
+            yield number
+        else:
+            whole, section = whole + amount, section + amount
+
+
+def _in_one_format(values: dict[int, Any], read: Callable[[Any], Readings], noun: str, refuse: Callable[[int, str], ValueError]) -> dict[int, Any]:
+    readings = {number: read(value) for number, value in values.items()}
+    formats: list[str] = []
+    decisive = 0  # the row that last narrowed the formats
+    for number, found in readings.items():
+        if not found:
+            raise refuse(number, f"which is not {noun}")
+        if _ANY in found:
+            continue
+        fitting = [each for each in formats or found if each in found]
+        if not fitting:
+            raise refuse(number, f"but row {decisive} has {quote(values[decisive])}: write the whole column in one format")
+        if fitting != formats:
+            formats, decisive = fitting, number
+    converted = {}
+    for number, found in readings.items():
+        first, *others = [found[_ANY]] if _ANY in found else [found[each] for each in formats]
+        for other in others:
+            if other != first:
+                raise refuse(number, _ambiguous(first, other))
+        converted[number] = first
+    return converted
+
+
+def _ambiguous(one: Any, other: Any) -> str:
+    if isinstance(one, date):
+        one, other = (f"{day.day} {_MONTHS[day.month - 1].title()} {day.year}" for day in (one, other))
+        return f"which can mean {one} or {other}: write the dates like 2026-12-31, or send the table as .xlsx with date cells"
+    small, large = sorted((Decimal(str(one)), Decimal(str(other))), key=abs)
+    return f"which can mean {large:.0f} or {small.normalize():f}: write the numbers without thousands separators and with two or four decimals, or send the table as .xlsx with number cells"
+
+
+def _check_one_currency(values: dict[int, Any], refuse: Callable[[int, str], ValueError]) -> None:
+    first: tuple[int, str] | None = None
+    for number, value in values.items():
+        if isinstance(value, str) and (found := _CURRENCY.search(value)):
+            first = first or (number, found[0])
+            if found[0] != first[1]:
+                raise refuse(number, f"but row {first[0]} has {quote(values[first[0]])}: use one currency for the whole column")
+
+
+def _decimals(value: Any) -> Readings:
+    if type(value) is int:
+        return {_ANY: Decimal(value)}
+    if type(value) is float:
+        return {_ANY: Decimal(f"{value:.15g}")}  # the digits that spreadsheet programs show
+    if not isinstance(value, str) or len(value) > 100:
+        return {}
+    text = value.translate(_PLAIN_SIGNS)
+    if currency := _CURRENCY.search(text):
+        before, after = text[: currency.start()].strip(), text[currency.end() :].strip()
+        text = before + after if before in ("", "-", "+", "(") or after in ("", "-", ")") else ""
+        if text == "-":  # the accounting format shows zero as "$ -"
+            return {_ANY: Decimal(0)}
+        if text[:2] in ("-.", "-,"):  # "Fr. -.50" is half a franc in Switzerland, and negative elsewhere
+            return {}
+    signed = _SIGNED.fullmatch(_NO_CENTS.sub("00", text))
+    if not signed:
+        return {}
+    sign = "-" if signed["plain"] is None else signed["sign"]
+    found = {}
+    for point, pattern in _NUMBERS.items():
+        parts = pattern.fullmatch(signed["plain"] or signed["parentheses"] or signed["trailing"])
+        if parts and (parts["whole"] or parts["fraction"]) and not (parts["exponent"] and not (parts["whole"] or "0").isdigit()):
+            found[point] = Decimal(f"{sign}{re.sub('[^0-9]', '', parts['whole'])}.{parts['fraction'] or ''}{parts['exponent'] or ''}")
+    return found
+
+
+def _floats(value: Any) -> Readings:
+    return {_ANY: value} if type(value) is float else {key: float(number) for key, number in _decimals(value).items()}
+
+
+def _integers(value: Any) -> Readings:
+    if isinstance(value, str) and re.search(r"\d[eE]", value):  # 1.23E+11 is what Excel leaves of a long id
+        return {}
+    return {key: int(number) for key, number in _decimals(value).items() if number == number.to_integral_value()}
+
+
+def _date_fields(value: str) -> tuple[re.Match[str] | None, list[str]]:
+    """Returns the match that has the time, and the date as [first, separator, second, third]."""
+    whole = _DATE_AND_TIME.fullmatch(value.translate(_PLAIN_SIGNS)) if len(value) <= 100 else None
+    fields = _DATE.fullmatch(whole["date"]) if whole else None
+    return whole, [field for field in fields.groups() if field is not None] if fields else []
+
+
+def _has_short_year(value: Any) -> bool:
+    fields = _date_fields(value)[1] if isinstance(value, str) else []
+    return bool(fields) and not any(len(field) == 4 and field.isdigit() for field in fields)
+
+
+def _datetimes(value: Any) -> Readings:
+    if isinstance(value, date):
+        return {_ANY: value if isinstance(value, datetime) else datetime.combine(value, time())}
+    whole, fields = _date_fields(str(value))
+    if not whole or not fields or (clock := _clock(whole)) is None:
+        return {}
+    first, separator, second, third = fields
+    if first.isalpha():
+        orders = {_ANY: (third, first, second)}
+    elif len(first) == 4:
+        orders = {_ANY: (first, second, third)}
+    elif second.isalpha():
+        orders = {_ANY: (third, second, first)}
+    else:
+        orders = {"day first": (third, second, first)}
+        if separator != "." or int(second) > 12:  # with dots, the day comes first wherever it can
+            orders["month first"] = third, first, second
+        if separator != "." and len(first) == len(second) == 2 == len(third):
+            orders["year first"] = first, second, third
+    found = {}
+    for key, (year, month, day) in orders.items():
+        names = [number for number, name in enumerate(_MONTHS, 1) if len(month) >= 3 and name.startswith(month.lower())]
+        century = 0 if len(year) == 4 else 1900 if year >= "69" else 2000
+        with contextlib.suppress(ValueError, OverflowError):
+            if len(year) in (2, 4):
+                found[key] = datetime.combine(date(century + int(year), names[0] if names else int(month), int(day)), clock)
+    return found
+
+
+def _clock(found: re.Match[str]) -> time | None:
+    """Returns the time in a match of _TIME: midnight if there is none, None if it is invalid."""
+    hour, half, zone = int(found["hour"] or 0), (found["half"] or "").upper(), found["zone"]
+    if half and not 1 <= hour <= 12:
+        return None
+    digits = re.sub("[^0-9]", "", zone or "").ljust(4, "0")
+    offset = timedelta(hours=int(digits[:2]), minutes=int(digits[2:]))
+    try:
+        return time(
+            hour % 12 + 12 * (half == "PM") if half else hour,
+            int(found["minute"] or 0),
+            int(found["second"] or 0),
+            int((found["fraction"] or "")[:6].ljust(6, "0")),
+            timezone(-offset if zone[0] == "-" else offset) if zone else None,
+        )
+    except ValueError:
+        return None
+
+
+def _dates(value: Any) -> Readings:
+    return {key: moment.date() for key, moment in _datetimes(value).items()}
+
+
+def _times(value: Any) -> Readings:
+    found = re.fullmatch(_TIME, value, re.IGNORECASE | re.ASCII) if isinstance(value, str) else None
+    clock = _clock(found) if found else value
+    return {_ANY: clock} if isinstance(clock, time) else {}
+
+
+def _booleans(value: Any) -> Readings:
+    word = str(value).lower()
+    return {_ANY: _BOOLEANS[word]} if word in _BOOLEANS else {}
+
+
+def _strings(value: Any) -> Readings:
+    if isinstance(value, datetime) and value.time() == time():
+        value = value.date()
+    return {_ANY: f"{Decimal(f'{value:.15g}'):f}" if type(value) is float else str(value)}
+
+
+_TYPES: dict[Any, tuple[Callable[[Any], Readings], str]] = {
+    Decimal: (_decimals, "a number"),
+    float: (_floats, "a number"),
+    int: (_integers, "a whole number"),
+    date: (_dates, "a date like 2026-12-31"),
+    datetime: (_datetimes, "a date and time like 2026-12-31 14:30"),
+    time: (_times, "a time like 14:30"),
+    bool: (_booleans, "yes or no"),
+    str: (_strings, "text"),
+}

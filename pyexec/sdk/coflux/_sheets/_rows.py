@@ -1,0 +1,74 @@
+"""File.rows(): chooses a reader, applies the types, and logs the warnings.
+
+A fault of the file is a plain ValueError with one sentence, because the desk shows exactly that
+class to the sender. A fault of the call is a TypeError or a LookupError, which it does not show.
+"""
+
+from __future__ import annotations
+
+import codecs
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from coflux import _context
+from coflux._sheets import _column_types, _csv
+from coflux._sheets._table import Headings
+
+_ZIP = b"PK\x03\x04"
+_COMPOUND_FILE = b"\xd0\xcf\x11\xe0"
+_WARNING = 4
+
+
+def rows(
+    path: Path,
+    columns: Sequence[str],
+    sheet: str | None,
+    hidden: bool | None,
+    encoding: str | None,
+    types: Mapping[str, Callable[[Any], Any]],
+) -> list[dict[str, Any]]:
+    _check_arguments(columns, sheet, encoding, types)
+    with path.open("rb") as file:
+        magic = file.read(4)
+    if magic == _COMPOUND_FILE:
+        raise ValueError(f"{path.name} has the old format of Excel, or a password: save it as .xlsx without a password, or as .csv.")
+    if magic == _ZIP:
+        _require_openpyxl(path.name)
+        from coflux._sheets import _workbook
+
+        table = _workbook.read(path, Headings(columns), sheet, hidden)
+    else:
+        table = _csv.read(path, Headings(columns), encoding)
+    for column, kind in types.items():
+        _column_types.convert(table, column, kind)
+    _column_types.warn_about_totals(table, types)
+    for warning in table.warnings:
+        # node/api/deskwarnings.go finds the warnings in the log by this value.
+        _context.logger().log(_WARNING, warning, {"shown_to": "sender"})
+    return [*table.rows.values()]
+
+
+def _check_arguments(columns: Sequence[str], sheet: object, encoding: str | None, types: Mapping[str, object]) -> None:
+    if not columns or not all(isinstance(name, str) for name in columns):
+        raise TypeError('rows() takes the names of the columns, as in rows("region", "amount")')
+    if sheet is not None and not isinstance(sheet, str):
+        raise TypeError(f'sheet= takes the name of a sheet, as in sheet="March", not {sheet!r}')
+    if encoding is not None:
+        codecs.lookup(encoding)
+    for column, kind in types.items():
+        if column not in columns:
+            raise TypeError(f"types= has {column!r}, which is not among the columns that rows() was given")
+        if not callable(kind):
+            raise TypeError(f'types= takes types or functions, as in types={{"amount": Decimal}}, not {kind!r}')
+
+
+def _require_openpyxl(name: str) -> None:
+    try:
+        __import__("openpyxl")
+    except ImportError:
+        # Names the package, not the extra: nodes bring their own coflux, which pip does not know.
+        raise ImportError(
+            f"{name} is a workbook, and rows() reads these with the package openpyxl: add it to the project's requirements and "
+            "deploy again, or run 'pip install openpyxl' for the Python that runs the tasks"
+        ) from None

@@ -1,0 +1,1 @@
+"""Derives schemas, manifests and argument conversions from function signatures."""

@@ -1,0 +1,142 @@
+"""Arguments from the command line, HTTP and the page are JSON. Here they become what the annotations say.
+
+An annotation can name a type of another module only if that was imported. So this module imports none of them: each execution is forked from a process
+that has imported this one, and every library makes that slower.
+"""
+
+from __future__ import annotations
+
+import collections.abc
+import sys
+import types
+import typing
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from coflux._serialization import _codec
+from coflux._signatures._annotations import _evaluated, _raw
+from coflux._parameters import _OTHERS, _REST, DEFAULT, Parameters, unwrapped
+
+_CONTAINERS: dict[Any, Callable[[Any], Any]] = {
+    list: list, set: set, frozenset: frozenset, collections.abc.Sequence: list, collections.abc.Iterable: list,
+}  # fmt: skip
+
+
+def convert(function: str, fn: Any, arguments: Sequence[Any], exact: Sequence[bool] = (), only_files: bool = False) -> list[Any]:
+    """The arguments, converted where the annotation of their parameter says how. Those that are exact came from Python and stay as they are.
+
+    With only_files, only parameters that take files are looked at: an asset becomes a File wherever it comes from.
+    """
+    fn = unwrapped(fn)
+    annotations = _raw(fn)
+    converted = list(arguments)
+    parameters = Parameters(fn)
+    for index, (name, kind) in enumerate([*parameters.kinds.items()][: len(converted)]):
+        if converted[index] is DEFAULT:
+            converted[index] = parameters.defaults[name]
+            continue
+        if any(exact[index : index + 1]):
+            continue
+        annotation: Any = _evaluated(annotations.get(name), fn)
+        if only_files and not sys.modules["coflux._files"].named_in(annotation):
+            continue
+        if kind == _REST:
+            annotation = list[annotation]
+        elif kind == _OTHERS:
+            annotation = dict[str, annotation]
+        try:
+            converted[index] = _value(converted[index], annotation)
+        except Exception as exc:
+            if "coflux._files" in sys.modules and sys.modules["coflux._files"].named_in(annotation):
+                raise TypeError(f"the file for '{name}' cannot be used: {exc}") from exc
+            shown = annotation.__name__ if isinstance(annotation, type) else annotation
+            raise TypeError(f"{function}() was given {arguments[index]!r} for '{name}', which cannot become {shown}: {exc}") from exc
+    return converted
+
+
+def _value(value: Any, annotation: Any) -> Any:
+    origin, parts = typing.get_origin(annotation), typing.get_args(annotation)
+    if origin is typing.Annotated and "coflux._files" in sys.modules:
+        made = _value(value, parts[0])
+        sys.modules["coflux._files"].check(made, parts[1:])
+        return made
+    if origin is typing.Annotated or isinstance(annotation, typing.NewType):
+        return _value(value, parts[0] if parts else annotation.__supertype__)
+    if origin in (typing.Union, types.UnionType):
+        return _one_of(value, parts)
+    if origin is tuple and isinstance(value, (list, tuple)):
+        of = parts[:1] * len(value) if parts[1:] == (...,) else parts
+        return tuple(_value(item, kind) for item, kind in zip(value, of)) if len(of) == len(value) else tuple(value)
+    if origin in _CONTAINERS and isinstance(value, list):
+        return _CONTAINERS[origin](_value(item, parts[0]) for item in value)
+    if origin in (dict, collections.abc.Mapping) and isinstance(value, dict):
+        keyed: Callable[[str], Any] = parts[0] if parts[0] in (int, float) else lambda key: _value(key, parts[0])  # each key is a text
+        converted = {keyed(key): _value(item, parts[1]) for key, item in value.items()}
+        if len(converted) < len(value):
+            raise ValueError("several of its keys mean the same")
+        return converted
+    return _instance(value, annotation) if isinstance(annotation, type) and origin is None else value
+
+
+def _one_of(value: Any, kinds: Sequence[Any]) -> Any:
+    """A value that is of one of the types already stays; otherwise the first that it can become."""
+    if type(value) in kinds:
+        return value
+    raised: Exception | None = None
+    for kind in kinds:
+        try:
+            made = _value(value, kind)
+        except Exception as exc:
+            raised = exc
+            continue
+        if made is not value:
+            return made
+    if raised is not None and value is not None:
+        raise raised
+    return value
+
+
+def _instance(value: Any, kind: type[Any]) -> Any:
+    if type(value) is kind or value is None:
+        return value
+    if kind in _of("coflux._files", "File"):
+        if _is(type(value), "coflux._assets", "Asset"):
+            return sys.modules["coflux._files"].fetch(value)
+        raise ValueError("it is no file that was sent along. Give the file itself, or File(path) in Python")  # a text must not name a file of the node
+    if hasattr(kind, "model_validate"):  # pydantic
+        return kind.model_validate(value)
+    if _is(kind, "enum", "Enum"):
+        return kind[value] if isinstance(value, str) and value in kind.__members__ else kind(value)
+    if isinstance(value, dict) and (hasattr(kind, "__dataclass_fields__") or hasattr(kind, "_fields")):
+        hints = typing.get_type_hints(kind, include_extras=True)
+        return kind(**{name: _value(item, hints.get(name)) for name, item in value.items()})
+    if "coflux._files" in sys.modules and (files := sys.modules["coflux._files"].fields_of(kind)):  # the other fields stay as they are
+        if isinstance(value, dict):  # a TypedDict
+            return {name: _value(item, files.get(name)) for name, item in value.items()}
+        if isinstance(value, (list, tuple)) and hasattr(kind, "_fields"):
+            return kind(*(_value(item, files.get(name)) for name, item in zip(kind._fields, value)), *value[len(kind._fields) :])
+    if isinstance(value, str):
+        if kind in _of("datetime", "datetime", "date", "time"):
+            return _codec.moment(value, kind)
+        if _is(kind, "pathlib", "PurePath") or kind in (*_of("decimal", "Decimal"), *_of("uuid", "UUID")):
+            return kind(value)
+    if type(value) in (int, float):
+        if kind is float or kind is int and value == int(value):  # JSON does not tell 4.0 from 4
+            return kind(value)
+        if kind in _of("decimal", "Decimal"):
+            return kind(str(value))
+        if kind in _of("datetime", "timedelta"):
+            return kind(seconds=value)
+    if isinstance(value, list) and kind in (set, frozenset, tuple):
+        return kind(value)
+    return value
+
+
+def _of(module: str, *names: str) -> list[Any]:
+    """Types of a module, none if it was not imported."""
+    imported = sys.modules.get(module)
+    return [] if imported is None else [getattr(imported, name) for name in names]
+
+
+def _is(kind: type[Any], module: str, name: str) -> bool:
+    return any(issubclass(kind, found) for found in _of(module, name))

@@ -1,0 +1,228 @@
+"""What the annotation of a parameter accepts from the command line, HTTP and the page, as a JSON Schema.
+
+A node refuses arguments that do not fit before a run exists. _conversion makes the others what the annotation says. Where this module
+knows no answer, everything is accepted, and the conversion decides.
+"""
+
+from __future__ import annotations
+
+import collections.abc
+import enum
+import json
+import sys
+import types
+import typing
+from typing import Any
+
+from coflux._signatures import _constraints
+from coflux._signatures._annotations import _evaluated, _raw
+from coflux._parameters import _OTHERS, _REST, Parameters, unwrapped
+
+_Schema = dict[str, Any]
+
+# Longer schemas are left out: they would be kept with each version of the workflow.
+_MOST = 4000
+
+_NUMBER = r"^\s*[-+]?((\d[\d_]*\.?[\d_]*|\.\d[\d_]*)([eE][-+]?\d+)?|[iI]nf(inity)?|[nN]a[nN])\s*$"
+
+# By name, because importing these modules takes time that most users do not need to spend.
+_KINDS: dict[str, _Schema] = {
+    "builtins.bool": {"type": "boolean"},
+    "builtins.int": {"type": "integer"},
+    "builtins.float": {"type": "number"},
+    "builtins.str": {"type": "string"},
+    "builtins.NoneType": {"type": "null"},
+    "builtins.list": {"type": "array"},
+    "builtins.set": {"type": "array"},
+    "builtins.frozenset": {"type": "array"},
+    "builtins.tuple": {"type": "array"},
+    "builtins.dict": {"type": "object"},
+    "datetime.date": {"type": "string", "format": "date"},
+    "datetime.time": {"type": "string", "format": "time"},
+    "datetime.datetime": {
+        "title": "a date and time like 2026-12-31T10:00",
+        "type": "string",
+        "anyOf": [{"format": "date-time"}, {"format": "date"}, {"pattern": r"^\d{4}-\d\d-\d\d \d\d(:\d\d){0,2}(\.\d+)?([-+]\d\d:?\d\d|Z)?$"}],
+    },
+    "datetime.timedelta": {"title": "a number of seconds", "type": "number"},
+    "decimal.Decimal": {"title": "a decimal number", "type": ["number", "string"], "pattern": _NUMBER},
+    "uuid.UUID": {"title": "a UUID", "type": "string", "pattern": r"^(urn:)?(uuid:)?\{?(-*[0-9a-fA-F]){32}-*\}?$"},
+    "coflux._files.File": {"title": "a file", "type": "object", "properties": {"asset": {"type": "string"}}, "required": ["asset"], "additionalProperties": False},
+}  # fmt: skip
+
+# A key of an object is a text.
+_KEYS: dict[Any, _Schema] = {
+    int: {"title": "a whole number", "pattern": r"^\s*[-+]?\d[\d_]*\s*$"},
+    float: {"title": "a number", "pattern": _NUMBER},
+}
+
+_LISTS = (list, set, frozenset, collections.abc.Sequence, collections.abc.Iterable)
+
+
+def schemas(fn: Any) -> dict[str, _Schema]:
+    """The schemas of the parameters that do not take everything, by name."""
+    fn = unwrapped(fn)
+    annotations, parameters = _raw(fn), Parameters(fn)
+    found = {}
+    for name, kind in parameters.kinds.items():
+        if name not in annotations:
+            continue
+        schema = _schema(_evaluated(annotations[name], fn))
+        if kind == _REST:
+            schema = {"type": "array", "items": schema}
+        elif kind == _OTHERS:
+            schema = {"type": "object", "additionalProperties": schema}
+        elif schema and parameters.defaults.get(name, ...) is None:
+            schema = _any_of([schema, {"type": "null"}])  # `day: date = None` is common
+        if schema and len(json.dumps(schema)) <= _MOST:
+            found[name] = schema
+    return found
+
+
+def _schema(annotation: Any) -> _Schema:
+    """An empty schema accepts everything."""
+    origin, parts = typing.get_origin(annotation), typing.get_args(annotation)
+    if origin is typing.Annotated:
+        return _annotated(_schema(parts[0]), parts[1:])
+    if isinstance(annotation, typing.NewType):
+        return _schema(annotation.__supertype__)
+    if origin in (typing.Union, types.UnionType):
+        return _any_of([_schema(part) for part in parts])
+    if origin is typing.Literal:
+        plain = all(part is None or type(part) in (bool, int, str) for part in parts)
+        return {"enum": list(parts)} if plain else {}
+    if origin in _LISTS:
+        items = _schema(parts[0])
+        return {"type": "array", "items": items} if items else {"type": "array"}
+    if origin is tuple:
+        return _tuple(parts)
+    if origin in (dict, collections.abc.Mapping):
+        values, names = _schema(parts[1]), _KEYS.get(parts[0]) or _schema(parts[0])
+        schema: _Schema = {"type": "object"}
+        if values:
+            schema["additionalProperties"] = values
+        if parts[0] in _KEYS or names.get("type") == "string" and len(names) > 1:
+            schema["propertyNames"] = names
+        return schema
+    if origin is None and isinstance(annotation, type):
+        return _class(annotation)
+    return {}
+
+
+def _annotated(schema: _Schema, notes: tuple[Any, ...]) -> _Schema:
+    """Models and dataclasses check their own fields, so only the notes of parameters count."""
+    if _within or not schema or [*schema] == ["properties"]:
+        return schema
+    if "coflux._files" in sys.modules and (endings := sys.modules["coflux._files"].endings(notes)):
+        schema = _with_endings(schema, endings)
+    return {**schema, **_constraints.keywords(schema, notes)}
+
+
+def _with_endings(schema: _Schema, endings: list[str]) -> _Schema:
+    """Endings are those of each file in an alternative, a list, a tuple or a dict."""
+    if schema.get("title") == "a file":
+        return {**schema, "endings": endings}
+    one: _Schema = {key: _with_endings(schema[key], endings) for key in ("items", "additionalProperties") if schema.get(key)}
+    several: _Schema = {key: [_with_endings(each, endings) for each in schema[key]] for key in ("anyOf", "prefixItems") if key in schema}
+    return {**schema, **one, **several}
+
+
+def _any_of(schemas: list[_Schema]) -> _Schema:
+    if not all(schemas):
+        return {}
+    flat: list[_Schema] = []
+    for schema in schemas:
+        flat += [each for each in (schema["anyOf"] if [*schema] == ["anyOf"] else [schema]) if each not in flat]
+    return {"anyOf": flat}
+
+
+def _tuple(parts: tuple[Any, ...]) -> _Schema:
+    if parts[1:] == (...,):
+        return {"type": "array", "items": _schema(parts[0])}
+    if not parts or not all(isinstance(part, type) or typing.get_origin(part) for part in parts):
+        return {"type": "array"}  # tuple[()], or type variables
+    return {"type": "array", "prefixItems": [_schema(part) for part in parts], "minItems": len(parts), "maxItems": len(parts)}
+
+
+def _class(kind: type[Any]) -> _Schema:
+    known = _KINDS.get(f"{kind.__module__}.{kind.__qualname__}")
+    if known is not None:
+        return known
+    if issubclass(kind, enum.Enum):
+        return _enum(kind)
+    pathlib = sys.modules.get("pathlib")
+    if pathlib is not None and issubclass(kind, pathlib.PurePath):
+        return {"title": "a path", "type": "string"}
+    if hasattr(kind, "model_validate") and isinstance(getattr(kind, "model_fields", None), dict):
+        return _model(kind)
+    if hasattr(kind, "__dataclass_fields__") and not hasattr(kind, "model_validate"):
+        return _dataclass(kind)
+    return _record(kind) if "coflux._files" in sys.modules else {}
+
+
+def _record(kind: type[Any]) -> _Schema:
+    """Of a TypedDict or NamedTuple, only the fields that take files are described."""
+    fields = sys.modules["coflux._files"].fields_of(kind)
+    if not fields or kind in _within:
+        return {}
+    _within.append(kind)
+    try:
+        found = {name: _schema(hint) for name, hint in fields.items()}
+    finally:
+        _within.pop()
+    named = {"type": "object", "properties": found}
+    names = getattr(kind, "_fields", None)
+    return named if names is None else {"anyOf": [named, {"type": "array", "prefixItems": [found.get(name, {}) for name in names]}]}
+
+
+def _model(kind: Any) -> _Schema:
+    """Pydantic checks its models itself. This refuses nothing: it says which numbers are decimal, so that a node keeps their digits."""
+    if kind in _within:
+        return {}
+    _within.append(kind)
+    found: dict[str, _Schema] = {}
+    try:
+        for name, field in kind.model_fields.items():
+            schema = _schema(field.annotation)
+            for each in schema.get("anyOf", [schema]):
+                if each == _KINDS["decimal.Decimal"]:
+                    each = {"title": each["title"]}
+                if [*each] in (["title"], ["properties"]):
+                    found |= {key: each for key in (name, field.alias, field.validation_alias) if isinstance(key, str)}
+    finally:
+        _within.pop()
+    return {"properties": found} if found else {}
+
+
+# The classes that are being described: one may contain itself.
+_within: list[type[Any]] = []
+
+
+def _dataclass(kind: type[Any]) -> _Schema:
+    """An object with what the constructor takes."""
+    init: Any = kind.__init__
+    if kind in _within or type(init) is not types.FunctionType:
+        return {"type": "object"}
+    _within.append(kind)
+    try:
+        parameters, found = Parameters(init), schemas(init)
+    finally:
+        _within.pop()
+    names = [*parameters.kinds][1:]  # without self
+    if _REST in parameters.kinds.values() or _OTHERS in parameters.kinds.values():
+        return {"type": "object"}  # one of pydantic, or with a constructor of its own
+    return {
+        "type": "object",
+        "properties": {name: found.get(name, {}) for name in names},
+        "required": [name for name in names if name not in parameters.defaults],
+        "additionalProperties": False,
+    }
+
+
+def _enum(kind: type[enum.Enum]) -> _Schema:
+    """Members are given by name or by value."""
+    if issubclass(kind, enum.Flag) or kind._missing_.__func__ is not enum.Enum._missing_.__func__:  # type: ignore[attr-defined]
+        return {}  # other values may become members too
+    accepted: list[Any] = [member.value for member in kind if type(member.value) in (bool, int, float, str)]
+    choices = [member.value if type(member.value) is str else member.name for member in kind]  # for people: each member once
+    return {"enum": accepted + [name for name in kind.__members__ if name not in accepted], "choices": choices}

@@ -1,0 +1,1 @@
+"""The built-in trigger sources new_mail and new_rows."""

@@ -1,0 +1,358 @@
+"""One poll of new_mail.
+
+The position is the last UID. UIDs are valid only for one UIDVALIDITY of one folder (RFC 9051,
+2.3.1.1), so the state also has a fingerprint of each mail. When the UIDs become invalid, the trigger
+reads the folder from its start, and each fingerprint excuses one mail from its run.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import datetime
+import hashlib
+import imaplib
+import os
+import re
+import ssl
+import struct
+import time
+import unicodedata
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from coflux._sources import _mime
+from coflux._logs import log_warning
+from coflux._sources._mail import Account, Mail
+from coflux._skipped import Skipped
+
+# A poll stops once it has this many files or bytes. The next one continues there.
+MAX_FILES, MAX_BYTES = 300, 200_000_000
+
+# How many fingerprints the state keeps.
+MAX_REMEMBERED = 50_000
+
+# A mail is skipped when this many polls in a row could not download it.
+MAX_ATTEMPTS = 3
+
+# How many UIDs one SEARCH returns: imaplib refuses lines above 1 MB.
+SEARCH_PAGE = 50_000
+
+_FETCH_PAGE = 200
+_SOCKET_TIMEOUT = 60
+_HEADERS = "BODY.PEEK[HEADER.FIELDS (MESSAGE-ID DATE FROM SUBJECT)]<0.8192>"
+_PACKED = struct.Struct(">8sq")  # a fingerprint, and the time of its mail
+
+
+class _Summary(NamedTuple):
+    """What is known about a mail before its download."""
+
+    size: int
+    received: datetime.datetime
+    headers: bytes
+
+
+def poll(account: Account, state: dict[str, Any]) -> list[Any]:
+    """Returns the new mails. It changes the state only if it succeeds."""
+    if state and "mailbox" not in state and list(state) != ["uid"]:
+        raise ValueError(
+            "this trigger has the state of another function. Undo the change, or start over with 'coflux triggers forget', "
+            f"after which the existing mails get {'runs' if account.existing else 'no runs'}"
+        )
+    deadline = time.monotonic() + account.timeout / 3  # storing the files takes time, too
+    with _connect(account) as connection:
+        folder = _Folder(connection, account.folder)
+        progress = _Progress(account, folder, state)
+        found = _read(account, folder, progress, deadline)
+    if progress.too_old:
+        found.append(Skipped(
+            f"the mails in {account.folder} have new UIDs, and {progress.too_old} of them, dated {_utc(progress.cutoff):%Y-%m-%d %H:%M} UTC "
+            "or earlier, are too old for the trigger to know whether they had a run. They got none now. If one needs a run, "
+            "forward it to this mailbox"
+        ))  # fmt: skip
+    state.clear()
+    state.update(progress.saved())
+    return found
+
+
+def _read(account: Account, folder: _Folder, progress: _Progress, deadline: float) -> list[Any]:
+    found: list[Any] = []
+    uids, files, size = folder.uids_after(progress.uid), 0, 0
+    summaries: dict[int, _Summary] = {}
+    page = 1 if progress.failed else _FETCH_PAGE  # one damaged mail can fail a whole page
+    for index, uid in enumerate(uids):
+        if index and (files >= MAX_FILES or size >= MAX_BYTES or time.monotonic() > deadline):
+            break
+        try:
+            if index % page == 0:
+                summaries = folder.summaries(uids[index : index + page])
+            if uid not in summaries:
+                raise imaplib.IMAP4.error("the server did not return it")
+            mail = _read_one(account, folder, progress, uid, summaries[uid])
+        except (imaplib.IMAP4.error, OSError) as exc:
+            # The mail may be damaged or just deleted, or the server is in trouble. The poll ends
+            # without an error, so that its progress and the number of attempts are committed.
+            attempts = progress.failed.get(uid, 0) + 1
+            progress.failed = {uid: attempts}
+            problem = f"{_describe(account, uid, summaries.get(uid))} cannot be downloaded: {exc}"
+            if attempts < MAX_ATTEMPTS:
+                log_warning("{problem}. The next poll tries again", problem=problem)
+                break
+            if uid > progress.skip_to:
+                found.append(Skipped(f"{problem}. To try again, move it out of the folder and back"))
+            progress.uid, progress.failed = uid, {}
+            break
+        progress.uid, progress.failed = uid, {}
+        if mail is not None:
+            found.append(mail)
+            files += 1
+        if isinstance(mail, Mail):
+            files += len(mail.attachments) + len(mail.inline_images)
+            size += summaries[uid].size
+    return found
+
+
+def _read_one(account: Account, folder: _Folder, progress: _Progress, uid: int, summary: _Summary) -> Mail | Skipped | None:
+    """Returns what the mail's run gets, or None if it needs no run."""
+    headers = _mime.raw_headers(summary.headers)
+    fits = summary.size <= account.max_size
+    raw = None
+    if "message-id" in headers:
+        identity = repr(sorted(headers.items())).encode()
+    elif fits:
+        identity = raw = folder.download(uid)
+    else:
+        identity = b"%d %s" % (summary.size, summary.headers)
+    fingerprint = hashlib.sha256(identity).digest()[:8]
+    # A migration may reset the time of receipt, and a sender may write any date.
+    written = _mime.parse_date(headers.get("date", b"").decode("latin-1")) or summary.received
+    moment = int(min(written, summary.received).timestamp())
+
+    result: Mail | Skipped | None
+    if progress.claim(fingerprint) or uid <= progress.skip_to:
+        result = None
+    elif progress.cutoff is not None and moment <= progress.cutoff:
+        progress.too_old += 1
+        result = None
+    elif not fits:
+        result = Skipped(
+            f"{_describe(account, uid, summary)} has {summary.size:,} bytes, and max_size is {account.max_size:,}. "
+            "Raise max_size=, then move the mail out of the folder and back"
+        )
+    else:
+        raw = folder.download(uid) if raw is None else raw
+        try:
+            result = _mime.parse(raw, summary.received)
+        except OSError as exc:  # a full disk is no fault of the mail
+            raise RuntimeError(f"the attachments cannot be written: {exc}") from exc
+        except Exception as exc:  # the email package raises many types for malformed input
+            result = Skipped(f"{_describe(account, uid, summary)} cannot be read: {exc}. Open it in a mail client")
+    progress.current.append((fingerprint, moment))
+    return result
+
+
+def _describe(account: Account, uid: int, summary: _Summary | None) -> str:
+    where = f"UID {uid} in {account.folder}"
+    if summary is None:
+        return f"the mail with {where}"
+    return f"the mail {_mime.describe(summary.headers)} (received {summary.received:%Y-%m-%d %H:%M %z}, {where})"
+
+
+def _utc(seconds: int | None) -> datetime.datetime:
+    return datetime.datetime.fromtimestamp(max(seconds or 0, 0), datetime.timezone.utc)
+
+
+class _Progress:
+    """The trigger's state during a poll."""
+
+    def __init__(self, account: Account, folder: _Folder, state: dict[str, Any]) -> None:
+        self.mailbox = [account.user, account.folder, account.host, folder.validity]
+        self.started: int = state.get("started", int(time.time()))
+        self.uid: int = state.get("uid", 0)
+        # Mails up to this UID were there before the trigger, and are only fingerprinted.
+        self.skip_to: int = state.get("skip_to", 0)
+        self.failed: dict[int, int] = state.get("failed", {})  # attempts by UID
+        # Fingerprints since the UIDs last changed, and those from before that no mail has claimed.
+        self.current: list[tuple[bytes, int]] = list(_PACKED.iter_unpack(state.get("current", b"")))
+        earlier = list(_PACKED.iter_unpack(state.get("earlier", b"")))
+        # The time of the newest mail whose fingerprint was dropped, and that time when the UIDs
+        # last changed. An unknown mail up to the cutoff may have had a run.
+        self.forgotten: int | None = state.get("forgotten")
+        self.cutoff: int | None = state.get("cutoff")
+        self.too_old = 0
+
+        if not state:
+            self.skip_to = 0 if account.existing else folder.last_uid()
+        elif "mailbox" not in state:  # a hand-written trigger that kept the last UID
+            self.uid, self.skip_to = 0, min(self.uid, folder.last_uid())
+        elif state["mailbox"] != self.mailbox:
+            log_warning("the folder or its UIDVALIDITY has changed: it is read again, and only unknown mails get runs")
+            other_folder = state["mailbox"][:2] != self.mailbox[:2]
+            if self.uid < self.skip_to or other_folder and not account.existing:
+                self._forget(self.started)
+            earlier, self.current = earlier + self.current, []
+            self.uid, self.skip_to, self.failed, self.cutoff = 0, 0, {}, self.forgotten
+        self.earlier: dict[bytes, list[int]] = {}
+        for fingerprint, moment in earlier:
+            self.earlier.setdefault(fingerprint, []).append(moment)
+
+    def claim(self, fingerprint: bytes) -> bool:
+        """Reports whether the mail was seen under an earlier UID, once for each time that it was."""
+        if not self.earlier.get(fingerprint):
+            return False
+        self.earlier[fingerprint].pop()
+        return True
+
+    def _forget(self, moment: int) -> None:
+        self.forgotten = moment if self.forgotten is None else max(self.forgotten, moment)
+
+    def saved(self) -> dict[str, Any]:
+        earlier = [(fingerprint, moment) for fingerprint, moments in self.earlier.items() for moment in moments]
+        for entries in (earlier, self.current):
+            if len(entries) > MAX_REMEMBERED:
+                entries.sort(key=lambda entry: entry[1])
+                self._forget(entries[-MAX_REMEMBERED - 1][1])
+                del entries[:-MAX_REMEMBERED]
+                if entries is earlier:
+                    self.cutoff = self.forgotten
+        state = {name: getattr(self, name) for name in ("mailbox", "started", "uid", "skip_to", "failed", "forgotten", "cutoff")}
+        for name, entries in (("earlier", earlier), ("current", self.current)):
+            state[name] = b"".join(_PACKED.pack(*entry) for entry in entries)
+        return state
+
+
+@contextlib.contextmanager
+def _connect(account: Account) -> Iterator[imaplib.IMAP4]:
+    """Opens a verified connection and logs in."""
+    secret = account.oauth_token() if account.oauth_token else os.environ.get(account.password_secret or "")
+    if not secret:
+        raise ValueError("oauth_token returned no token" if account.oauth_token else f"the secret {account.password_secret} is not set")
+    try:
+        context = ssl.create_default_context(cafile=account.ca_file)
+    except OSError as exc:
+        raise ValueError(f"ca_file {account.ca_file} cannot be read: {exc}") from None
+    server, timeout = f"{account.host}:{account.port}", min(_SOCKET_TIMEOUT, account.timeout / 2)
+    with contextlib.ExitStack() as stack:
+        connection: imaplib.IMAP4
+        try:
+            if account.starttls:
+                connection = imaplib.IMAP4(account.host, account.port, timeout=timeout)
+            else:
+                connection = imaplib.IMAP4_SSL(account.host, account.port, ssl_context=context, timeout=timeout)
+            stack.callback(_close, connection)
+            if account.starttls:
+                connection.starttls(ssl_context=context)
+        except ssl.SSLCertVerificationError as exc:
+            raise ConnectionError(
+                f"the certificate of {server} is not trusted: {exc.verify_message}. For a private certificate authority, give ca_file="
+            ) from None
+        except (imaplib.IMAP4.error, OSError) as exc:
+            raise ConnectionError(f"cannot open a TLS connection to {server}: {exc}. Check host, port and starttls") from None
+        try:
+            _login(connection, account, secret)
+        except imaplib.IMAP4.error as exc:
+            raise PermissionError(f"{server} refused the login of {account.user}: {exc}") from None
+        yield connection
+        with contextlib.suppress(imaplib.IMAP4.error, OSError):
+            connection.logout()
+
+
+def _close(connection: imaplib.IMAP4) -> None:
+    with contextlib.suppress(OSError):
+        connection.shutdown()
+
+
+def _login(connection: imaplib.IMAP4, account: Account, secret: str) -> None:
+    if account.oauth_token:
+        # After a refusal, the server sends a challenge and expects an empty response.
+        responses = iter([f"user={account.user}\1auth=Bearer {secret}\1\1".encode()])
+        connection.authenticate("XOAUTH2", lambda _: next(responses, b""))
+    elif "AUTH=PLAIN" in connection.capabilities:  # unlike LOGIN, it allows any characters
+        connection.authenticate("PLAIN", lambda _: f"\0{account.user}\0{secret}".encode())
+    elif (account.user + secret).isascii() and secret.isprintable():
+        connection.login(_quote(account.user), secret)
+    else:
+        raise imaplib.IMAP4.error("it does not offer AUTH=PLAIN, so the user and password have to be printable ASCII")
+
+
+def _quote(text: str) -> str:
+    return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
+
+
+def encode_folder(name: str) -> str:
+    """Returns a folder name in modified UTF-7 (RFC 3501, 5.1.3)."""
+
+    def encode(run: re.Match[str]) -> str:
+        return "&" + base64.b64encode(run[0].encode("utf-16-be"), b"+,").decode().rstrip("=") + "-"
+
+    return re.sub(r"[^ -~]+", encode, unicodedata.normalize("NFC", name).replace("&", "&-"))
+
+
+class _Folder:
+    """A folder that is open read-only."""
+
+    def __init__(self, connection: imaplib.IMAP4, name: str) -> None:
+        self._connection = connection
+        status, data = connection.select(_quote(encode_folder(name)), readonly=True)
+        if status != "OK":
+            raise ValueError(f"the folder {name} cannot be opened: {_text(data)}")
+        self._count = int(data[-1] or 0)
+        validity = connection.response("UIDVALIDITY")[1][-1]
+        if validity is None:
+            raise ValueError(f"the server reports no UIDVALIDITY for {name}, so its mails cannot be tracked")
+        self.validity = int(validity)
+
+    def last_uid(self) -> int:
+        return max(self._search("UID *"), default=0) if self._count else 0
+
+    def uids_after(self, last: int) -> list[int]:
+        """Returns the lowest UIDs above the last one, in order."""
+        for end in range(SEARCH_PAGE, self._count + SEARCH_PAGE, SEARCH_PAGE):
+            # Each range starts at 1, because deletions renumber the mails between two commands.
+            within = f"1:{end} " if end < self._count else ""
+            # n:* matches the newest mail even if its UID is below n.
+            if uids := sorted(uid for uid in self._search(f"{within}UID {last + 1}:* UNDELETED") if uid > last):
+                return uids
+        return []
+
+    def summaries(self, uids: list[int]) -> dict[int, _Summary]:
+        found = {}
+        for uid, (attributes, headers) in self._fetch(uids, f"RFC822.SIZE INTERNALDATE {_HEADERS}").items():
+            size, date = re.search(r"RFC822\.SIZE (\d+)", attributes), re.search(r'INTERNALDATE "([^"]*)"', attributes)
+            if size and date:
+                received = _mime.parse_date(date[1].replace("-", " ", 2)) or _utc(int(time.time()))
+                found[uid] = _Summary(int(size[1]), received, headers or b"")
+        return found
+
+    def download(self, uid: int) -> bytes:
+        _, body = self._fetch([uid], "BODY.PEEK[]").get(uid, ("", None))
+        if not body:
+            raise imaplib.IMAP4.error("the server did not return it")
+        return body
+
+    def _search(self, criteria: str) -> list[int]:
+        return [int(uid) for line in self._command("SEARCH", criteria) for uid in (line or b"").split()]
+
+    def _fetch(self, uids: list[int], items: str) -> dict[int, tuple[str, bytes | None]]:
+        """Returns the attributes and the literal of each mail."""
+        found: dict[int, tuple[str, bytes | None]] = {}
+        # A response with a literal arrives as (text before it, literal), then the text after it.
+        parts = iter(self._command("FETCH", ",".join(map(str, uids)), f"(UID {items})"))
+        for part in parts:
+            text, literal = (part[0] + next(parts, b""), part[1]) if isinstance(part, tuple) else (part or b"", None)
+            attributes = text.decode("latin-1").upper()
+            if uid := re.search(r"\bUID (\d+)", attributes):
+                # Servers may split a response, and send flag changes at any time.
+                before, known = found.get(int(uid[1]), ("", None))
+                found[int(uid[1])] = before + attributes, literal or known
+        return found
+
+    def _command(self, name: str, *arguments: str) -> list[Any]:
+        status, data = self._connection.uid(name, *arguments)
+        if status != "OK":
+            raise imaplib.IMAP4.error(f"{name} failed: {_text(data)}")
+        return data
+
+
+def _text(data: list[Any]) -> str:
+    return " ".join(part.decode(errors="replace") for part in data if isinstance(part, bytes))

@@ -1,0 +1,140 @@
+"""new_mail and Mail. The protocol is in _imap and the parser in _mime, which only polls import."""
+
+from __future__ import annotations
+
+import datetime
+import os
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from coflux._files import File
+from coflux._options import milliseconds, secret_names
+from coflux._triggers import Trigger, trigger
+
+if TYPE_CHECKING:
+    from coflux._options import Duration, Names, Tags
+
+
+@dataclass(kw_only=True)
+class Mail:
+    """A mail, as `new_mail` passes it to a workflow. Headers that the mail lacks are empty.
+
+    sender: the address in From, such as "ada@example.com". Anybody can write any address there.
+    sender_name: the name in From.
+    to: the addresses in To.
+    subject: the subject.
+    date: the Date header, or else when the server received the mail. It has a time zone.
+    message_id: the Message-ID header.
+    attachments: the attached files, including those of forwarded mails. Their names are distinct
+        and safe to use as file names.
+    inline_images: the images that the HTML body displays, such as logos and pasted photos.
+    text: the plain text body.
+    html: the HTML body.
+    eml: the whole mail as the server has it, for other headers or for an archive.
+    """
+
+    sender: str = ""
+    sender_name: str = field(default="", repr=False)
+    to: list[str] = field(default_factory=list, repr=False)
+    subject: str = ""
+    date: datetime.datetime = field(default_factory=lambda: datetime.datetime.now(datetime.timezone.utc))
+    message_id: str = field(default="", repr=False)
+    attachments: list[File] = field(default_factory=list)
+    inline_images: list[File] = field(default_factory=list)
+    text: str = field(default="", repr=False)
+    html: str = field(default="", repr=False)
+    eml: File | None = None
+
+
+class Account(NamedTuple):
+    """The options of new_mail that a poll needs."""
+
+    host: str
+    port: int
+    starttls: bool
+    ca_file: str | None
+    user: str
+    password_secret: str | None
+    oauth_token: Callable[[], str] | None
+    folder: str
+    max_size: int
+    existing: bool
+    timeout: float
+
+
+def new_mail(
+    host: str,
+    user: str,
+    *,
+    password_secret: str | None = None,
+    oauth_token: Callable[[], str] | None = None,
+    folder: str = "INBOX",
+    port: int | None = None,
+    starttls: bool = False,
+    ca_file: str | os.PathLike[str] | None = None,
+    max_size: int = 50_000_000,
+    every: Duration = "1m",
+    timeout: Duration = "5m",
+    batch: bool | int = False,
+    existing: bool = True,
+    requires: Tags | None = None,
+    secrets: Names = (),
+    name: str | None = None,
+    expect: str | None = None,
+) -> Trigger:
+    """Starts a workflow for each new mail in an IMAP folder.
+
+    The first parameter of the workflow gets a `Mail`. The trigger verifies the server's certificate
+    before it logs in, and changes nothing in the mailbox: mails stay unread. A mail that is broken
+    or too large gets a failed run.
+
+    host: the name of the IMAP server.
+    user: the login name.
+    password_secret: the name of the secret that has the password.
+    oauth_token: instead of a password, a function that returns an OAuth 2.0 access token.
+    folder: the folder to watch.
+    port: by default 993, or 143 with `starttls`.
+    starttls: connect without TLS and upgrade the connection before the login.
+    ca_file: the absolute path of a PEM file with the certificate authorities to trust, instead of
+        those of the system.
+    max_size: the max size of a mail in bytes, as the server stores it.
+    every: the polling interval.
+    timeout: the time after which a poll fails.
+    batch: True gives one run a list of all mails of a poll, and a number limits the list's length.
+    existing: whether the mails that are there at the first poll get runs, too.
+    requires: tags of the nodes that can reach the server; by default, those of the workflow.
+    secrets: names of secrets that `oauth_token` finds in os.environ.
+    name: as for `new_files`.
+    expect: as for `new_files`.
+    """
+    if not isinstance(host, str) or not host or "/" in host or host.count(":") == 1:
+        raise ValueError(f'host is a name such as "imap.example.com", not {host!r}. The port goes into port=')
+    for option, value in (("user", user), ("folder", folder)):
+        if not isinstance(value, str) or not value or min(value) < " ":
+            raise ValueError(f"{option} must be a string without control characters, not {value!r}")
+    if (password_secret is None) == (oauth_token is None):
+        raise TypeError('new_mail() needs either password_secret="MAIL_PASSWORD" or oauth_token=')
+    if password_secret is not None and not (isinstance(password_secret, str) and password_secret.isidentifier()):
+        # The value may be the password itself, so the message does not repeat it.
+        raise ValueError('password_secret is the name of a secret, such as "MAIL_PASSWORD", not the password')
+    if oauth_token is not None and not callable(oauth_token):
+        raise TypeError("oauth_token is a function that returns a token, because tokens expire")
+    ca_path = None if ca_file is None else os.path.expanduser(ca_file)
+    if ca_path is not None and not os.path.isabs(ca_path):
+        raise ValueError(f"ca_file has to be an absolute path. Beside the module, it is Path(__file__).parent / {ca_path!r}")
+    if not isinstance(max_size, int) or max_size < 1:
+        raise ValueError(f"max_size is a number of bytes, such as 50_000_000, not {max_size!r}")
+    account = Account(
+        host, port or (143 if starttls else 993), starttls, ca_path, user, password_secret, oauth_token,
+        folder, max_size, existing, milliseconds("timeout", timeout) / 1000,
+    )  # fmt: skip
+
+    def poll(state: dict[str, Any]) -> list[Any]:
+        from coflux._sources import _imap
+
+        return _imap.poll(account, state)
+
+    poll.__name__ = f"new_mail({user}, {folder})"
+    needed = list(dict.fromkeys(secret_names(secrets) + secret_names(password_secret or ())))
+    return trigger(poll, every=every, timeout=timeout, batch=batch, requires=requires, secrets=needed, name=name, expect=expect)

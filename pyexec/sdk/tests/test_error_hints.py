@@ -1,0 +1,91 @@
+"""What is said of files that an execution does not find."""
+
+import os
+import sqlite3
+import subprocess
+import tempfile
+import unittest
+import unittest.mock
+
+from coflux import _errors
+from coflux._runtime import _error_hints
+
+
+class PathsTest(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.root = os.path.realpath(directory.name)
+        for path in ("scratch/x7", "home", "project/shop/data"):
+            os.makedirs(os.path.join(self.root, path))
+        for path in ("project/shop/data/beside.csv", "project/above.csv", "home/there.csv"):
+            open(os.path.join(self.root, path), "w").close()
+        self.addCleanup(os.chdir, os.getcwd())
+        os.chdir(os.path.join(self.root, "scratch/x7"))  # as nodes call it
+
+    def hint(self, fail):
+        try:
+            fail()
+        except Exception as exc:
+            text = _error_hints.hint(exc, os.path.join(self.root, "project/shop/flows.py"), os.path.join(self.root, "home"))
+            return text.replace(self.root, "ROOT")
+        self.fail("nothing was raised")
+
+    def test_hints(self):
+        def wrapped():
+            try:
+                open("data/beside.csv")
+            except OSError as exc:
+                raise ValueError("no data") from exc
+
+        def only_message():
+            raise FileNotFoundError("No such file or directory (os error 2): data/beside.csv")
+
+        def no_files():
+            raise OSError('IO Error: No files found that match the pattern "data/beside.csv"')
+
+        def of_another_execution():
+            raise type("Both", (_errors.ExecutionError, FileNotFoundError), {"filename": "data/beside.csv"})("t", "m")
+
+        beside = 'lies at ROOT/project/shop/data/beside.csv. For a file beside the module, write Path(__file__).parent / "data/beside.csv".'
+        for fail, want in (
+            (lambda: open("data/beside.csv"), beside),
+            (lambda: open(os.path.abspath("data/beside.csv")), beside),
+            (wrapped, beside),
+            (only_message, beside),
+            (lambda: os.stat("above.csv"), 'write Path(__file__).parent.parent / "above.csv".'),
+            (lambda: open("there.csv"), 'lies at ROOT/home/there.csv. Write "ROOT/home/there.csv".'),
+            (lambda: open("nowhere.csv"), 'is empty at first. For a file beside the module, write Path(__file__).parent / "nowhere.csv".'),
+            (lambda: subprocess.run(["./tool.sh"]), 'write Path(__file__).parent / "./tool.sh".'),
+            (lambda: sqlite3.connect("data/jobs.db"), 'write Path(__file__).parent / "jobs.db".'),
+            (lambda: subprocess.run(["no-such-program"]), ""),
+            (lambda: subprocess.run("ls data/*.csv", shell=True, check=True, stderr=subprocess.DEVNULL), 'write Path(__file__).parent / "data".'),
+            (lambda: subprocess.run(["sh", "-c", "exit 3"], check=True), ""),
+            (no_files, beside),
+            (lambda: open("/nowhere/x.csv"), ""),
+            (lambda: open("/tmp/coflux-run-77/x18/tmp1.csv"), "return coflux.asset(path) there, and call restore() on that here."),
+            (lambda: open("/srv/data/scratch/x18/out.csv"), "return coflux.asset(path) there, and call restore() on that here."),
+            (lambda: open("/srv/data/scratch/xl/out.csv"), ""),
+            (lambda: open("/tmp/no-such-directory/x.csv"), "return coflux.asset(path) there, and call restore() on that here."),
+            (lambda: open(b""), ""),
+            (of_another_execution, ""),
+            (lambda: int("x"), ""),
+            (lambda: {}["DB_URL"], ""),
+            (lambda: os.environ["DB_URL"], "DB_URL is not set in the environment. If it is a secret, name it in @task(secrets=('DB_URL',))."),
+        ):
+            with self.subTest(want):
+                text = self.hint(fail)
+                self.assertTrue(text.endswith(want) if want else text == "", text)
+
+    def test_files_that_were_not_deployed(self):
+        with unittest.mock.patch.dict(os.environ, COFLUX_DEPLOYED=os.path.join(self.root, "project")):
+            text = self.hint(lambda: open(os.path.join(self.root, "project/shop/data/ignored.csv")))
+            self.assertIn('include = ["shop/data/ignored.csv"]', text)
+            self.assertEqual(self.hint(lambda: open("/nowhere/x.csv")), "")
+            flows = os.path.join(self.root, "project/shop/flows.py")
+            for missed, want in (
+                ({"absent": True}, "The deployment does not have absent."), ({"absent": False}, ""), ({".git": True}, ""),
+                ({os.path.join(self.root, "project/absent"): True}, "The deployment does not have absent."), ({"data": False}, "shop/data. For a folder"),
+            ):  # fmt: skip
+                text = _error_hints.unseen(missed, flows, self.root)
+                self.assertTrue(want in text if want else not text, text)

@@ -1,0 +1,498 @@
+import _thread
+import contextlib
+import contextvars
+import io
+import itertools
+import json
+import os
+import random
+import tempfile
+import threading
+import time
+import unittest
+
+import coflux as cf
+from coflux._parallel import _batch_sizes, _failed_items, _map
+from coflux._runtime import _batch, _loader
+from coflux._serialization import _codec
+from engine import EngineTest, Refusal, outcome
+
+
+@cf.task
+def double(x):
+    return 2 * x
+
+
+@cf.task(retries=cf.Retries(2, when=ValueError))
+def picky(x):
+    if x == 100:
+        raise ValueError("no")
+    return x
+
+
+@cf.task
+def even(x):
+    if x % 2:
+        raise ValueError("odd")
+    return x
+
+
+@cf.task
+def odd(x):
+    if x == "asleep":
+        time.sleep(3)
+    if x == "raises":
+        raise KeyError(x)
+    if x == "lock":
+        return threading.Lock()
+    if x == "exits":
+        raise SystemExit
+    if x == "suspends":
+        cf.suspend(1)
+    if x == "checkpoint":
+        cf.Checkpoint("page").set(1)
+    if x == "file":
+        open("left", "w").close()
+    return sorted(os.listdir())
+
+
+@cf.task(needs={"gpu": 1})
+def trained(x):
+    return x
+
+
+@cf.task(cache=True)
+def cached(x):
+    return x
+
+
+_buffer = [0]
+_number = contextvars.ContextVar("number", default=None)
+
+
+class Settings:
+    uses = 0
+
+
+@cf.task
+def shares(settings):
+    """What another call has left in the arguments, in the context and in the results."""
+    found = settings.uses, _number.get()
+    settings.uses += 1
+    _number.set(1)
+    _buffer[0] += 1
+    return found, _buffer
+
+
+@cf.task
+def submits(x):
+    if x == "fails":
+        double.submit(1)
+        raise KeyError(x)
+    return x
+
+
+@cf.task
+def maps(n):
+    return double.map(range(n))
+
+
+class MapTest(EngineTest):
+    """The fake engine makes the calls as soon as they are waited for."""
+
+    def setUp(self):
+        super().setUp()
+        self.calls = {}  # params of submissions, by id
+        self.results = {}  # by id: what select answers instead
+        self.reported = []  # params of the submissions of failed items
+        self.item_answer = None  # answers those, in place of running the item again
+        self.pace = 0.001  # seconds that each item is said to take
+        self.answers.update(submit_execution=self.submit, select=self.select, flush=lambda params: None)
+
+    def submit(self, params):
+        if params["type"] == "item":
+            self.reported.append(params)
+            if self.item_answer:
+                return self.item_answer(params)
+        reply = self.submitted(params)
+        self.calls[reply["execution_id"]] = params
+        return reply
+
+    def select(self, params):
+        name = params["handles"][0]["id"]
+        call = self.calls[name]
+        if name in self.results:
+            return self.results[name]
+        target = globals()[call["target"]]
+        given = [_codec.deserialize(value) for value in call["arguments"]]
+        if "items" not in call:
+            try:
+                return outcome(value=target.fn(*given))
+            except ValueError as exc:
+                return {"winner": 0, "status": "error", "error": {"type": "builtins.ValueError", "message": str(exc)}}
+        items, settings = given
+        results, failures = [], {}
+        for item in items[: max(1, int(1 / self.pace))]:
+            try:
+                results.append(target.fn(item))
+            except ValueError as exc:
+                failures[len(results)] = {"status": "error", "error": {"type": "builtins.ValueError", "message": str(exc), "retryable": True}}
+                results.append(None)
+        found = {"results": results, "failures": failures, "seconds": self.pace * len(results)}
+        return {"winner": 0, "status": "ok", "value": _codec.serialize(found, self.directory.name)}
+
+    def batches(self):
+        return [call for call in self.calls.values() if "items" in call]
+
+    def test_few_items_are_steps_of_their_own(self):
+        self.assertEqual(double.map(range(50)), [2 * n for n in range(50)])
+        self.assertEqual((len(self.calls), self.batches()), (50, []))
+
+    def test_many_quick_items_take_few_steps(self):
+        self.assertEqual(double.map(range(20_000)), [2 * n for n in range(20_000)])
+        self.assertLess(len(self.calls), 2000)
+        self.assertEqual(self.context._outcomes, {})  # of which a million would fill the memory
+
+    def test_quick_items_are_recognised_on_a_busy_mesh(self):
+        self.addCleanup(setattr, _map, "QUICK", _map.QUICK)
+        _map.QUICK = 0  # as if each result had come late
+        self.assertEqual(double.map(range(20_000)), [2 * n for n in range(20_000)])
+        self.assertEqual(self.batches()[0]["items"], 2)
+        self.assertLess(len(self.calls), 2000)
+
+    def test_a_task_whose_calls_count_one_by_one_has_no_batches(self):
+        self.assertEqual(len(cached.map(range(300))), 300)
+        self.assertEqual((len(self.calls), self.batches()), (300, []))
+        with self.assertRaisesRegex(ValueError, "cannot be called in batches, because it has a cache"):
+            cached.map(range(3), chunksize=2)
+        self.context.memo = True  # of the run
+        with self.assertRaisesRegex(ValueError, "because it has a memo"):
+            double.map(range(3), chunksize=2)
+        self.assertEqual(double.with_memo(False).map(range(3), chunksize=2), [0, 2, 4])
+
+    def test_what_a_batch_has_no_time_for_is_taken_up_by_others(self):
+        self.pace = 0.2
+        self.assertEqual(double.map(range(500)), [2 * n for n in range(500)])
+        self.assertIn(5, {call["items"] for call in self.batches()})
+
+    def test_the_sizes_of_batches_are_the_same_for_a_caller_that_is_called_again(self):
+        double.map(range(5000))
+        first = sorted(str(call["arguments"]) for call in self.calls.values())
+        found = {name: value for params in self.sent("checkpoint_update") for name, value in params["set"].items()}
+        self.calls.clear()
+        self.pace = 0.0005
+        self.context.checkpoints, self.context.maps = found, 0
+        self.assertEqual(double.map(range(5000)), [2 * n for n in range(5000)])
+        self.assertEqual(sorted(str(call["arguments"]) for call in self.calls.values()), first)
+
+    def test_steps_whose_processes_import_the_module_are_batches(self):
+        self.addCleanup(setattr, _loader, "_seconds", 0.0)
+        _loader._seconds = 5.0
+        self.assertEqual(double.map(range(5000)), [2 * n for n in range(5000)])
+        self.assertEqual({call.get("items") for call in [*self.calls.values()][: _map.STEPS]}, {1})
+        self.assertLess(len(self.calls), 300)
+        first = sorted(str(call["arguments"]) for call in self.calls.values())  # it is called again, in a process that did not import it
+        _loader._seconds = 0.0
+        self.calls.clear()
+        self.context.checkpoints = {name: value for params in self.sent("checkpoint_update") for name, value in params["set"].items()}
+        self.context.maps = 0
+        double.map(range(5000))
+        self.assertEqual(sorted(str(call["arguments"]) for call in self.calls.values()), first)
+        _loader._seconds, self.pace = 5.0, 10
+        self.calls.clear()
+        double.map(range(300))
+        self.assertEqual(len(self.calls), 300)
+        self.assertLess(len(self.batches()), 100)
+        self.pace = 0.001
+        self.calls.clear()
+        with self.assertRaisesRegex(ValueError, "no"):
+            picky.map(range(200))
+        self.assertEqual([call["arguments"][0]["value"] for call in self.calls.values() if "items" not in call], [100])
+        self.assertEqual((len(double.map(range(50))), len(self.batches()[-1]["arguments"])), (50, 2))
+
+    def test_steps_that_need_a_gpu_are_batches(self):
+        trained.map(range(1000))
+        self.assertEqual(len(self.batches()), len(self.calls))
+
+    def test_many_maps_have_few_checkpoints(self):
+        self.context.maps = 48
+        for _ in range(4):
+            double.map(range(70))
+        self.assertEqual({name for params in self.sent("checkpoint_update") for name in params["set"]}, {"_maps0", "_maps1"})
+        self.context.maps = _batch_sizes.MAPS
+        self.calls.clear()
+        self.assertEqual((len(double.map(range(300))), self.batches()), (300, []))
+
+    def test_sizes_that_cannot_be_kept(self):
+        def refuse(params):
+            raise Refusal("flush_error", "no room")
+
+        self.answers["flush"] = refuse
+        for items in (range(100), iter(range(100))):
+            with self.assertRaisesRegex(RuntimeError, "no room"):
+                list(double.imap(items))
+
+    def test_batches_have_time_for_all_that_they_begin(self):
+        self.addCleanup(setattr, _map, "MANY", _map.MANY)
+        _map.MANY = 5  # as if there had been many steps
+        double.with_timeout(2).map(range(20_000))
+        for call in self.batches():
+            settings = _codec.deserialize(call["arguments"][1])
+            self.assertEqual(settings["timeout"], 2)
+            self.assertAlmostEqual(call["timeout"] / 1000, settings["seconds"] + 12, 2)
+        self.assertGreater(settings["seconds"], 30)
+
+    def test_an_item_that_raises_in_a_batch_is_tried_again_alone(self):
+        with self.assertRaisesRegex(ValueError, "no"):
+            picky.map(range(200), chunksize=50)
+        again = [call for call in self.calls.values() if "items" not in call]
+        self.assertEqual([(call["arguments"][0]["value"], call["retries"]["limit"], call["delay"]) for call in again], [(100, 1, 1000)])
+
+    def failure_stands(self, params):
+        return {**self.submitted(params), "execution_id": params["item"]["batch"]}
+
+    def again(self):
+        """Begins another attempt, and returns the arguments of the calls of the previous one."""
+        made = sorted(str(call["arguments"]) for call in self.calls.values())
+        self.calls.clear()
+        self.context.checkpoints = {name: value for params in self.sent("checkpoint_update") for name, value in params["set"].items()}
+        self.context.maps = 0
+        return made
+
+    def test_a_map_that_raises_reports_the_failed_items_of_all_batches(self):
+        self.item_answer = self.failure_stands
+        with self.assertRaisesRegex(ValueError, "odd"):
+            even.map([0, 1, 2, 2, 3, 3], chunksize=2)
+        self.assertEqual([(call["item"]["index"], call["arguments"][0]["value"]) for call in self.reported], [(1, 1), (4, 3), (5, 3)])
+
+    def test_an_item_gives_the_result_of_its_step(self):
+        self.results["R:3:1"] = outcome(value="repaired")
+        self.assertEqual(even.map([0, 1], chunksize=2), [0, "repaired"])
+
+    def test_an_older_leader_refuses_failed_items(self):
+        def refuse(params):
+            raise Refusal("submit_error", 'target type "item" is neither task nor workflow')
+
+        self.item_answer = refuse
+        with self.assertRaisesRegex(ValueError, "odd"):
+            even.map([1, 3], chunksize=2)
+        self.context.settle()
+        self.context.ask("flush", {})
+        self.assertEqual(["before 0.2.0" in line["template"] for line in self.sent("log")], [True])
+
+    def test_only_some_of_many_failures_get_a_step(self):
+        self.item_answer = self.failure_stands
+        self.addCleanup(setattr, _failed_items, "_is_first_attempt", _failed_items._is_first_attempt)
+        for asked in (_failed_items.MAX_RECORDED, 150):
+            self.reported.clear()
+            found = even.map(range(300), chunksize=50, return_exceptions=True)
+            self.assertEqual([isinstance(each, ValueError) for each in found], [False, True] * 150)
+            self.assertEqual(len(self.reported), asked)
+            self.assertEqual(sum(not call["item"]["unrecorded"] for call in self.reported), _failed_items.MAX_RECORDED)
+            _failed_items._is_first_attempt = lambda: False
+
+    def test_maps_keep_their_batches_in_another_order(self):
+        self.pace = 0.01
+        double.map(range(400))
+        self.pace = 0.004
+        double.map(range(1000, 1600))
+        first = self.again()
+        double.map(range(1000, 1600))
+        self.pace = 0.01
+        double.map(range(400))
+        self.assertEqual(self.again(), first)
+
+    def test_sizes_without_an_owner_are_found(self):
+        self.context.checkpoints = {"_maps0": _codec.serialize({0: ((64, 17), 96)}, self.directory.name)}
+        double.map(range(64 + 34))
+        self.assertEqual([call["items"] for call in self.batches()], [17, 17])
+
+    def test_a_generator_that_is_slower_the_second_time_makes_the_same_batches(self):
+        cuts, cut = threading.Semaphore(0), _map.Mapping._cut
+
+        def items():
+            yield from range(70)
+            for _ in range(2):
+                cuts.acquire(timeout=20)
+            yield from range(70, 98)
+
+        self.addCleanup(setattr, _map.Mapping, "_cut", cut)
+        self.addCleanup(setattr, _map, "SECONDS", _map.SECONDS)
+        _map.Mapping._cut = lambda mapping, waited: (cut(mapping, waited), mapping._lot and cuts.release())
+        _map.SECONDS = 0.01
+        self.context.checkpoints = {"_maps0": _codec.serialize({0: ((64, 17), 96)}, self.directory.name)}
+        self.assertEqual(len(list(double.imap(items()))), 98)
+        self.assertEqual([call["items"] for call in self.batches()], [17, 17])
+
+    def test_exceptions_are_raised_or_returned(self):
+        for number in range(2, 12):
+            self.results[f"R:{number}:1"] = {"winner": 0, "status": "error", "error": {"type": "builtins.KeyError", "message": "x"}}
+        with self.assertRaises(KeyError):
+            double.map([1, 2, 3])
+        found = double.map([1, 2, 3, 4], chunksize=2, return_exceptions=True)
+        self.assertEqual([type(each).__name__ for each in found], ["ExecutionError"] * 4)
+        self.assertIn("while it worked on the items 2 to 3", str(found[3]))
+
+    def test_items_of_a_generator_are_taken_bit_by_bit(self):
+        taken, threads = itertools.count(), _thread._count()
+        results = double.imap(iter(lambda: next(taken), None))
+        self.assertEqual([next(results) for _ in range(3000)], [2 * n for n in range(3000)])
+        results.close()
+        while _thread._count() > threads:
+            time.sleep(0.01)
+        self.assertLess(next(taken), 2 * _map.HELD)
+        self.assertIn(len(self.sent("cancel")), (1, 2))
+
+    def test_results_do_not_wait_for_items_that_come_later(self):
+        gate = threading.Event()
+
+        def items():
+            yield 1
+            gate.wait(10)
+            yield 2
+
+        results = double.imap(items())
+        self.assertEqual(next(results), 2)
+        gate.set()
+        self.assertEqual(list(results), [4])
+
+    def test_a_caller_that_is_suspended_gets_all_items_of_a_stream_again(self):
+        def items(stream):
+            yield from stream
+
+        for number, source in enumerate([cf.Stream("R:2_0"), items(cf.Stream("R:2_0"))]):
+            with cf.suspense(60):
+                results = double.imap(source)
+                while len(self.sent("stream_subscribe")) <= number:
+                    time.sleep(0.001)
+                given = [[n, {"type": "inline", "format": "json", "value": n}] for n in range(5)]
+                for method, params in (("stream_items", {"items": given}), ("stream_closed", {"reason": "complete"})):
+                    message = {"method": method, "params": {"subscription_id": number, **params}}
+                    self.out.write(json.dumps(message).encode() + b"\n")
+                self.assertEqual(list(results), [0, 2, 4, 6, 8])
+        self.assertEqual(self.sent("checkpoint_update"), [])
+
+    def test_an_iterable_that_fails(self):
+        def items():
+            yield 1
+            raise OSError("gone")
+
+        results = double.imap(items())
+        self.assertEqual(next(results), 2)
+        with self.assertRaisesRegex(OSError, "gone"):
+            next(results)
+
+    def test_an_iterable_that_fails_while_a_batch_is_made(self):
+        def items():
+            yield from range(3000)
+            raise OSError("gone")
+
+        results = double.imap(items())
+        self.assertEqual([next(results) for _ in range(3000)], [2 * n for n in range(3000)])
+        with self.assertRaisesRegex(OSError, "gone"):
+            next(results)
+
+    def test_a_batch_does_not_wait_for_items_that_come_later(self):
+        gates = [threading.Event(), threading.Event()]
+
+        def items():
+            yield from range(3000)
+            gates[0].wait(20)
+            yield 3000
+            gates[1].wait(20)
+            yield from range(3001, 9000)
+
+        results = double.imap(items())
+        self.assertEqual([next(results) for _ in range(3000)], [2 * n for n in range(3000)])
+        gates[0].set()
+        self.assertEqual(next(results), 6000)
+        gates[1].set()
+        self.assertEqual(list(results), [2 * n for n in range(3001, 9000)])
+        self.assertLess(len(self.calls), 1000)
+
+        first = sorted(str(call["arguments"]) for call in self.calls.values())  # it is called again
+        self.calls.clear()
+        self.context.checkpoints = {name: value for params in self.sent("checkpoint_update") for name, value in params["set"].items()}
+        self.context.maps = 0
+        self.assertEqual(len(list(double.imap(iter(range(9000))))), 9000)
+        self.assertEqual(sorted(str(call["arguments"]) for call in self.calls.values()), first)
+
+
+class BatchTest(EngineTest):
+    def setUp(self):
+        super().setUp()
+        here, self.work = os.getcwd(), tempfile.TemporaryDirectory()
+        self.addCleanup(self.work.cleanup)
+        self.addCleanup(os.chdir, here)
+        os.chdir(self.work.name)
+
+    def run_batch(self, items, task=odd, **settings):
+        return _codec.deserialize(_batch.run(self.context, task, items, {"single": True, "first": 100, **settings}))
+
+    def test_calls_share_no_objects(self):
+        found = self.run_batch([Settings()] * 3, shares)
+        self.assertEqual(found["results"], [((0, None), [n]) for n in (1, 2, 3)])
+
+    def test_what_a_failed_call_has_submitted_is_not_held_against_the_next_one(self):
+        def refuse(params):
+            raise Refusal("bad_request", "no")
+
+        self.answers["submit_execution"] = refuse
+        found = self.run_batch(["fails", "", ""], submits)
+        self.assertEqual((found["results"], list(found["failures"])), ([None, "", ""], [0]))
+
+    def test_each_call_is_as_if_it_were_alone(self):
+        found = self.run_batch(["file", "", "raises", "exits", "lock", "suspends", "checkpoint", ""])
+        self.assertEqual(found["results"], [["left"], [], None, None, None, None, None, []])
+        self.assertEqual({position: failure["status"] for position, failure in found["failures"].items()}, {2: "error", 4: "error", 5: "alone", 6: "alone"})
+        self.assertEqual(found["failures"][2]["error"]["where"], 'odd("raises"), item 102')
+        self.assertIn("cannot leave its process", found["failures"][4]["error"]["message"])
+
+    def test_a_call_that_maps_many_items_has_a_step_of_its_own(self):
+        self.assertEqual(self.run_batch([100], maps)["failures"], {0: {"status": "alone"}})
+        self.assertEqual(self.sent("submit_execution"), [])
+
+    def test_a_repaired_item_is_not_called(self):
+        self.assertEqual(self.run_batch(["", "raises"], alone=[1])["failures"], {1: {"status": "alone"}})
+
+    def test_no_call_begins_after_its_time(self):
+        self.assertEqual(len(self.run_batch([""] * 5, seconds=0)["results"]), 1)
+
+    def test_a_call_that_is_over_its_time_ends_the_process_and_keeps_the_results(self):
+        said, exited = {}, threading.Event()
+        self.context.end = lambda method, params, linger: said.update(params)
+        real, os._exit = os._exit, lambda status: exited.set() or threading.Event().wait()
+        self.addCleanup(setattr, os, "_exit", real)
+        threading.Thread(target=lambda: self.run_batch(["", "asleep", ""], timeout=1), daemon=True).start()
+        self.assertTrue(exited.wait(10))
+        found = _codec.deserialize(said["result"])
+        self.assertEqual((found["results"], found["failures"]), ([[], None], {1: {"status": "timeout", "error": {"message": "odd took longer than its timeout of 1s"}}}))
+
+    def test_a_module_that_seeds_the_generator_has_the_same_numbers_in_each_call(self):
+        from coflux._runtime import _fork_safety
+
+        random.seed(7)
+        _fork_safety._seeded["random"] = random.getstate()
+        self.addCleanup(_fork_safety._seeded.clear)
+        restore, draws = _batch._seeded(), []
+        for _ in range(2):
+            for each in restore:
+                each()
+            draws.append(random.random())
+        self.assertEqual(draws[0], draws[1])
+
+
+class UnequalLengths(unittest.TestCase):
+    def test_what_is_left_out_is_said(self):
+        @cf.task
+        def tag(number, region):
+            return f"{number}:{region}"
+
+        for regions, results, warned in (("eu", ["1:e", "2:u"], True), (itertools.repeat("eu"), ["1:eu", "2:eu", "3:eu"], False)):
+            with contextlib.redirect_stderr(io.StringIO()) as said:
+                self.assertEqual(tag.map([1, 2, 3], regions), results)
+            self.assertEqual("was given 3 and 2 items" in said.getvalue(), warned)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,88 @@
+"""Python's functions for files, while they note what is not found."""
+
+import builtins
+import glob
+import inspect
+import io
+import os
+import pickle
+import shutil
+import tempfile
+import unittest
+from unittest import mock
+
+from coflux._runtime import _missing_paths
+
+NAMES = ("stat", "lstat", "access", "listdir", "scandir")
+
+
+class LookupsTest(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.addCleanup(os.chdir, os.getcwd())
+        for module, name in [(builtins, "open"), (io, "open"), *((os, name) for name in NAMES)]:
+            self.addCleanup(setattr, module, name, getattr(module, name))
+        os.chdir(directory.name)
+        _missing_paths.install()
+        _missing_paths.begin()
+        self.addCleanup(_missing_paths.end)
+
+    def test_notes_what_is_not_there_in_the_end(self):
+        os.path.exists("data/a.csv")
+        os.path.exists(os.path.abspath("b.csv"))
+        os.path.exists("made")
+        os.mkdir("made")
+        os.path.exists("/nowhere/else")
+        with self.assertRaises(FileNotFoundError):
+            open("c.csv")
+        os.listdir("made")
+        self.assertEqual(_missing_paths.end(), {"data/a.csv": False, "b.csv": False, "c.csv": False})
+        os.path.exists("later")
+        self.assertEqual(_missing_paths.end(), {})
+
+    def test_files_of_other_executions(self):
+        os.path.exists("/tmp/coflux-run-77/x18/tmp1.csv")
+        os.path.exists("/tmp/coflux-run-77/other")
+        with mock.patch.dict(os.environ, TMPDIR="/tmp/coflux-run-77/x19"):
+            os.path.exists("/tmp/coflux-run-77/x19/own")
+        self.assertEqual(_missing_paths.end(), {"/tmp/coflux-run-77/x18/tmp1.csv": False})
+
+    def test_wanted_files(self):
+        """A folder that a deployment lacks is told from a file that need not be there."""
+        with mock.patch.dict(os.environ, COFLUX_DEPLOYED="/srv/code"):
+            for path in ("data", "/srv/code/data"):
+                for ask in (lambda path=path: glob.glob(f"{path}/*"), lambda path=path: list(os.walk(path))):
+                    _missing_paths.begin()
+                    ask()
+                    self.assertEqual(_missing_paths.end(), {path: True})
+                _missing_paths.begin()
+                os.path.exists(path)
+                self.assertEqual(_missing_paths.end(), {path: False} if path == "data" else {})
+
+    def test_an_empty_working_directory(self):
+        for ask in (os.listdir, lambda: os.scandir().close(), lambda: os.listdir("."), lambda: list(os.walk(os.getcwd()))):
+            _missing_paths.begin()
+            ask()
+            self.assertEqual([*_missing_paths.end()], ["."])
+        open("x", "w").close()
+        _missing_paths.begin()
+        os.listdir()
+        self.assertEqual(_missing_paths.end(), {})
+
+    def test_the_functions_are_as_before(self):
+        class Files:
+            stat = os.stat
+            open = open
+
+        open("x", "w").close()
+        self.assertEqual(Files().stat("x").st_size, 0)
+        Files().open("x").close()
+        for function in (os.stat, os.listdir, open):
+            self.assertIs(pickle.loads(pickle.dumps(function)), function)
+        self.assertIn("follow_symlinks", inspect.signature(os.stat).parameters)
+        self.assertTrue(os.stat in os.supports_follow_symlinks and os.scandir in os.supports_fd)
+        shutil.copytree(".", "../copy-of-" + os.path.basename(os.getcwd()))
+        shutil.rmtree("../copy-of-" + os.path.basename(os.getcwd()))
+        with self.assertRaises(TypeError):
+            os.stat()

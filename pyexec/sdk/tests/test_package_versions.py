@@ -1,0 +1,76 @@
+"""What is said of values whose package has another version where they are read."""
+
+import os
+import sys
+import tempfile
+import types
+import unittest
+from unittest import mock
+
+from coflux._serialization import _codec, _encoder, _package_versions
+
+tables = types.ModuleType("tables")
+tables.__version__ = "3.1"
+
+
+class Table:
+    def __init__(self, rows, broken=False):
+        self.shape, self.broken = (rows, 2), broken
+
+    def __setstate__(self, state):
+        if state["broken"] and tables.__version__ == "2.3":
+            raise NotImplementedError("categories")
+        vars(self).update(state, shape=(584, 1)) if tables.__version__ == "1.0" else vars(self).update(state)
+
+
+Table.__module__ = "tables"
+tables.Table = Table
+
+
+class VersionsTest(unittest.TestCase):
+    def setUp(self):
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.directory = directory.name
+        for patch in (mock.patch.dict(sys.modules, tables=tables), mock.patch.object(_package_versions, "_TABLES", ("tables",))):
+            patch.start()
+            self.addCleanup(patch.stop)
+
+    def pass_on(self, value, version):
+        with mock.patch.dict(os.environ, COFLUX_NODE="a"):
+            wires = [_codec.serialize(value, self.directory, keyed=keyed) for keyed in (False, True)]
+        with mock.patch.object(tables, "__version__", version), mock.patch.dict(os.environ, COFLUX_NODE="b"):
+            return [_codec.deserialize(wire) for wire in wires][0]
+
+    def test_the_same_version_is_not_mentioned(self):
+        self.assertEqual(self.pass_on([Table(7)], "3.1")[0].shape, (7, 2))
+        self.assertEqual(_package_versions.differences(True), [])
+
+    def test_what_is_read_all_the_same(self):
+        said = "a Table was made by tables 3.1 on the node a, and the node b has tables "
+        self.pass_on(Table(7), "3.0")
+        self.assertEqual(_package_versions.differences(False), [])
+        self.pass_on(Table(7), "3.0")
+        self.assertEqual(_package_versions.differences(True), [said + "3.0"])
+        self.pass_on(Table(7), "2.3")
+        self.assertEqual(_package_versions.differences(False), [said + "2.3"])
+
+    def test_what_cannot_be_read(self):
+        with self.assertRaisesRegex(ValueError, "by tables 3.1 on the node a, and the node b has tables 2.3. A value .* NotImplementedError: categories. Install"):
+            self.pass_on(Table(7, broken=True), "2.3")
+
+    def test_another_table_is_refused(self):
+        for value in (Table(7), {"x": Table(7)}, {1, Table(7)}):
+            with self.assertRaisesRegex(ValueError, r"has tables 1.0, which cannot read it: its shape would be \[584, 1\], not \[7, 2\]"):
+                self.pass_on(value, "1.0")
+
+    def test_many_are_one_value(self):
+        self.assertEqual(len(self.pass_on([Table(n) for n in range(99)], "3.0")), 99)
+        self.assertEqual(len(_package_versions.differences(True)), 1)
+
+    def test_a_large_value_that_contains_itself(self):
+        value = [None] * 9
+        value[0] = value
+        with mock.patch.object(_encoder, "ITEMS", 5):
+            read = self.pass_on(value, "3.0")
+        self.assertIs(read[0], read)

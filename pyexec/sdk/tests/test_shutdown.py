@@ -1,0 +1,33 @@
+"""The time that threads and exit handlers have after the result."""
+
+import time
+import unittest
+
+import coflux as cf
+from coflux._runtime import _shutdown
+
+
+def nothing():
+    pass
+
+
+class LeavingTest(unittest.TestCase):
+    def test_time_after_a_value(self):
+        node = {"linger_ms": 300_000}
+        for options, params, value, want in (
+            ({}, node, 1, 300),
+            ({}, {}, 1, 5),
+            ({}, {**node, "timeout_ms": 60_000}, 1, 50),  # ten seconds have passed
+            ({}, {**node, "timeout_ms": 11_000}, 1, 5),
+            ({"linger": 3600}, node, 1, 3600),
+            ({"linger": 0}, node, 1, 5),
+            ({"recurrent": True}, node, None, 5),
+            ({"recurrent": True}, node, 1, 300),
+        ):
+            with self.subTest(options=options, params=params, value=value):
+                target = cf.task(**options)(nothing)
+                self.assertAlmostEqual(_shutdown.linger(params, time.monotonic() - 10, target, value), want, delta=2)
+
+
+if __name__ == "__main__":
+    unittest.main()

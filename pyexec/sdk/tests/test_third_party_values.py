@@ -1,0 +1,176 @@
+"""Values of packages that may be installed; where they are not, nothing of theirs can be passed."""
+
+import datetime
+import decimal
+import importlib.util
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+import typing
+import unittest
+
+from coflux._serialization import _codec, _fragments
+from coflux._signatures import _schemas
+
+try:
+    import pydantic
+except ImportError:
+    pydantic = None
+try:
+    import numpy
+    import pandas
+except ImportError:
+    pandas = None
+
+
+if pydantic is not None:
+    Content = typing.TypeVar("Content")
+
+    class Order(pydantic.BaseModel):
+        class Line(pydantic.BaseModel):
+            count: int
+
+        lines: list[Line]
+
+    class Gift(Order.Line):
+        text: str
+
+    class Job(pydantic.BaseModel):
+        """Each field is one that the JSON of a model loses, changes or cannot hold."""
+
+        model_config = pydantic.ConfigDict(extra="forbid")
+
+        password: pydantic.SecretStr = pydantic.SecretStr("s3cret")
+        cents: int = 0
+        lines: list[Order.Line] = []
+        anything: typing.Any = (1, datetime.date(2026, 5, 1))
+        hidden: int = pydantic.Field(0, exclude=True)
+        renamed: int = pydantic.Field(0, alias="theName")
+        _private: int = pydantic.PrivateAttr(0)
+
+        @pydantic.field_validator("cents")
+        @classmethod
+        def to_cents(cls, euros):
+            return euros * 100
+
+        @pydantic.computed_field
+        @property
+        def twice(self) -> int:
+            return 2 * self.cents
+
+    class Box(pydantic.BaseModel, typing.Generic[Content]):
+        content: Content
+
+
+class InstalledTest(unittest.TestCase):
+    def both(self, value, keyed=False):
+        with tempfile.TemporaryDirectory() as directory:
+            wire = _codec.serialize(value, directory, keyed=keyed)
+            return wire["references"], _codec.deserialize(wire)
+
+    @unittest.skipIf(pydantic is None, "pydantic is not installed")
+    def test_models_arrive_as_they_are(self):
+        job = Job(cents=5, lines=[Gift(count=1, text="x")], hidden=3, theName=4)
+        job._private = 7
+        for value in (job, [job, job.lines[0]], Box[int](content=1), Box[Box[str]](content=Box[str](content="x")), Box[bytes](content=b"\xff"), Box[str](content="x" * 99999)):
+            for keyed in (False, True):
+                with self.subTest(value=value, keyed=keyed):
+                    got = self.both(value, keyed)[1]
+                    self.assertEqual((got, type(got), repr(got)), (value, type(value), repr(value)))
+        got = self.both(job)[1]
+        self.assertEqual((got.password.get_secret_value(), got._private, got.model_fields_set), ("s3cret", 7, job.model_fields_set))
+
+    @unittest.skipIf(pydantic is None, "pydantic is not installed")
+    def test_people_read_models_as_json(self):
+        wire = _codec.serialize(Order(lines=[Order.Line(count=2)]), "")
+        self.assertEqual(wire["value"], {"type": "dict", "items": ["lines", [{"type": "dict", "items": ["count", 2]}]]})
+        self.assertIn("*****", str(_codec.serialize(Job(), "")["value"]))
+
+    @unittest.skipIf(pydantic is None, "pydantic is not installed")
+    def test_keys_of_models(self):
+        """Equal models have equal keys in every process, and others have others."""
+        code = (
+            f"import {__name__} as t; from coflux._serialization import _codec; import tempfile; d = tempfile.mkdtemp();"
+            "print([_codec.serialize(v, d, keyed=True).get('key') for v in"
+            " (t.Job(cents=5, hidden=1, theName=2), t.Job(theName=2, hidden=1, cents=5), t.Job(theName=2, hidden=2, cents=5))])"
+        )
+        path = os.pathsep.join(sys.path)
+        texts = {
+            subprocess.run([sys.executable, "-c", code], env={"PYTHONPATH": path, "PYTHONHASHSEED": seed}, stdout=subprocess.PIPE, check=True).stdout
+            for seed in "123"
+        }
+        self.assertEqual(len(texts), 1)
+        one, same, other = eval(texts.pop())
+        self.assertEqual(one, same)
+        self.assertNotEqual(one, other)
+
+    @unittest.skipIf(pydantic is None, "pydantic is not installed")
+    def test_model_schemas(self):
+        import coflux as cf
+
+        self.assertIsInstance(Order, cf.ModelSchema)
+        self.assertEqual(cf.Input[Order]("i")._decode({"type": "inline", "value": {"lines": []}}), Order(lines=[]))
+
+    @unittest.skipIf(pydantic is None, "pydantic is not installed")
+    def test_decimals_of_models(self):
+        """Pydantic decides what a model takes. Only the numbers that become a Decimal are named."""
+
+        class Price(pydantic.BaseModel):
+            amount: decimal.Decimal
+            code: str
+
+        class Bill(pydantic.BaseModel):
+            total: decimal.Decimal | None = None
+            price: Price = pydantic.Field(alias="unitPrice")
+            before: "Bill | None" = None
+            days: int = 0
+
+        Bill.model_rebuild(_types_namespace={"Bill": Bill})
+
+        def flow(bill: Bill, day: int): ...
+
+        flow.__annotations__ = {"bill": Bill, "day": int}
+        price = {"properties": {"amount": {"title": "a decimal number"}}}
+        want = {"properties": {"total": {"title": "a decimal number"}, "price": price, "unitPrice": price}}
+        self.assertEqual(_schemas.schemas(flow), {"bill": want, "day": {"type": "integer"}})
+
+    @unittest.skipIf(pandas is None, "pandas is not installed")
+    def test_tables_arrive_as_they_are(self):
+        days = pandas.date_range("2026-01-01", periods=2, freq="D")
+        table = pandas.DataFrame({"lists": [[1, 2], (3,)], "prices": [decimal.Decimal("1.1"), decimal.Decimal("2.25")]}, index=days)
+        table.attrs["source"] = "x"
+        references, got = self.both({"table": table})
+        got = got["table"]
+        pandas.testing.assert_frame_equal(got, table)
+        self.assertEqual((repr(list(got.lists)), repr(list(got.prices))), (repr(list(table.lists)), repr(list(table.prices))))
+        self.assertEqual((got.index.freq, got.attrs), (days.freq, table.attrs))
+        self.assertEqual((references[0][1], references[0][4]), ("pickle", {"type": "DataFrame"}))
+
+    @unittest.skipIf(pandas is None, "pandas is not installed")
+    def test_keys_of_tables(self):
+        """A table that has travelled has the key that it had."""
+        table = pandas.DataFrame({"a": [3, 1, 2], "b": ["x", None, "z"], "c": [[1], "x", 2.5]})
+        for value in (table, table[table.a > 1], table.sort_values("a"), table.set_index("b"), table.assign(d=table.a * 2)):
+            with tempfile.TemporaryDirectory() as directory:
+                contents = []
+                for _ in range(3):
+                    wire = _codec.serialize(value, directory, keyed=True)
+                    contents.append(pathlib.Path(wire["references"][0][2]).read_bytes())
+                    value = _codec.deserialize(wire)
+                self.assertEqual(contents[1:], contents[:-1])
+
+    @unittest.skipIf(pandas is None or importlib.util.find_spec("pyarrow") is None, "pandas or pyarrow is not installed")
+    def test_parquet_of_other_adapters(self):
+        table = pandas.DataFrame({"a": [1, 2]})
+        with tempfile.TemporaryDirectory() as directory:
+            table.to_parquet(os.path.join(directory, "x"))
+            pandas.testing.assert_frame_equal(_fragments.decode("parquet", os.path.join(directory, "x"), {}), table)
+
+    @unittest.skipIf(pandas is None, "pandas is not installed")
+    def test_numpy(self):
+        array = numpy.arange(6).reshape(2, 3)
+        references, got = self.both(array)
+        self.assertTrue((got == array).all())
+        self.assertEqual(references[0][1], "pickle")

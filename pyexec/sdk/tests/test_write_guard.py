@@ -1,0 +1,77 @@
+"""What modules write when a node imports them only to know them."""
+
+import inspect
+import io
+import mmap
+import os
+import pathlib
+import pickle
+import tempfile
+import unittest
+import warnings
+
+from coflux._runtime._write_guard import Drafts
+
+
+class DraftsTest(unittest.TestCase):
+    def setUp(self):
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.path = pathlib.Path(folder.name, "result.csv")
+        self.path.write_text("yesterday")
+        self.drafts = Drafts()
+        self.addCleanup(lambda: self.drafts.end())
+
+    def test_a_file_that_stays_open_keeps_its_content(self):
+        for mode in ("w", "w+", "wb", "bw+"):
+            out = open(self.path, mode)
+            out.write(b"x" if "b" in mode else "x")
+            out.flush()
+            self.assertEqual((out.name, [*self.drafts.written.values()]), (self.path, [str(self.path)]))
+            self.drafts.end()
+            out.close()
+            self.assertEqual(self.path.read_text(), "yesterday", mode)
+            self.drafts = Drafts()
+
+    def test_a_file_that_is_mapped_keeps_its_content(self):
+        with open(self.path, "wb+") as out:
+            out.write(b"new")
+            out.flush()
+            memory = mmap.mmap(out.fileno(), 0)
+        self.assertEqual((self.path.read_text(), [*self.drafts.written.values()]), ("yesterday", [str(self.path)]))
+        memory.close()
+
+    def test_a_file_that_is_closed_has_what_was_written(self):
+        with open(self.path, "w", encoding="latin-1", newline="\r\n") as out:
+            out.write("ä\n")
+        self.assertEqual(self.path.read_bytes(), b"\xe4\r\n")
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore", ResourceWarning)
+            open(self.path, "w").write("not closed")
+        self.assertEqual(self.path.read_text(), "not closed")
+        with open(self.path, "wb", 0) as out:
+            out.write(b"b" * 3_000_000)
+        self.assertEqual(self.path.stat().st_size, 3_000_000)
+        with open(self.path, "w+") as out:
+            out.write("again")
+            out.seek(0)
+            self.assertEqual(out.read(), "again")
+        self.path.write_text("")
+        self.assertEqual((self.path.read_text(), self.drafts.written), ("", {}))
+
+    def test_everything_else_is_opened_as_always(self):
+        other = self.path.with_name("new")
+        with open(other, "w") as new, open(self.path, "a") as more, open(os.devnull, "w") as null:
+            self.assertTrue(other.exists())
+            more.write(", today")
+            null.write("x")
+        self.assertEqual((self.path.read_text(), self.drafts.written, new.closed), ("yesterday, today", {}, True))
+        for wrong in ({"mode": "wx"}, {"mode": "wb", "encoding": "utf-8"}):
+            with self.assertRaises(ValueError):
+                open(self.path, **wrong)
+        kept = open
+        self.assertEqual((kept.__name__, str(inspect.signature(kept))[:6]), ("open", "(file,"))
+        self.drafts.end()
+        with kept(self.path, "w"):
+            self.assertEqual(self.path.read_text(), "")
+        self.assertIs(pickle.loads(pickle.dumps(kept)), io.open)
