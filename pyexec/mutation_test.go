@@ -29,7 +29,7 @@ var mutationSuite = mutation.Suite{
 // mutations are the planted bugs, by the tests that are named.
 var mutations = []mutation.Bug{
 	{"a refusal after the last request is lost", "EveryEnd", "pyexec/sdk/coflux/_runtime/_execute.py", "        context.settle()\n", ""},
-	{"errors are retried whatever the filter says", "EveryEnd", "pyexec/sdk/coflux/_runtime/_execute.py", "    if retryable is not None:\n", "    if False:\n"},
+	{"errors are retried whatever the filter says", "EveryEnd", "pyexec/sdk/coflux/_runtime/_traceback.py", "    if retryable is not None:\n", "    if False:\n"},
 	{"files of a result go with the process", "FilesOfValues", "pyexec/executor.go", "held := e.held\n", "held := 0\n"},
 	{"files of foreign adapters stay", "FilesOfValues", "pyexec/fragment.go", "strings.HasPrefix(name, \"coflux_\")", "strings.HasPrefix(name, \"_\")"},
 	{"lines are not cut", "FloodsAreBounded", "pyexec/executor.go", "maxOutputLine = 64 << 10 ", "maxOutputLine = 1 << 30 "},

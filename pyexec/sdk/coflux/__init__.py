@@ -1,5 +1,6 @@
 """Workflows in plain Python: decorate functions with task and workflow and call them."""
 
+from coflux import _context
 from coflux._coordination import cancel as cancel
 from coflux._coordination import group as group
 from coflux._coordination import select as select
@@ -39,20 +40,21 @@ if TYPE_CHECKING:
     from coflux._checkpoints import Checkpoint as Checkpoint
     from coflux._checkpoints import flush as flush
     from coflux._client._client import Client as Client
+    from coflux._client._runs import Run as Run
+    from coflux._costs import Cost as Cost
     from coflux._files import File as File
     from coflux._labels import label as label
-    from coflux._costs import Cost as Cost
-    from coflux._client._runs import Run as Run
+    from coflux._local import Local
+    from coflux._mail import Mail as Mail
     from coflux._metrics import Metric as Metric
     from coflux._metrics import MetricGroup as MetricGroup
     from coflux._metrics import MetricScale as MetricScale
     from coflux._metrics import progress as progress
     from coflux._models import ModelSchema as ModelSchema
-    from coflux._sources._mail import Mail as Mail
-    from coflux._sources._mail import new_mail as new_mail
-    from coflux._sources._database import new_rows as new_rows
-    from coflux._skipped import Skipped as Skipped
     from coflux._prompt import Prompt as Prompt
+    from coflux._skipped import Skipped as Skipped
+    from coflux._sources._database import new_rows as new_rows
+    from coflux._sources._mail import new_mail as new_mail
     from coflux._streams import Stream as Stream
     from coflux._streams import StreamIterator as StreamIterator
     from coflux._streams import stream as stream
@@ -91,7 +93,7 @@ else:
         "finished": "_triggers",
         "new_files": "_triggers",
         "trigger": "_triggers",
-        "Mail": "_sources._mail",
+        "Mail": "_mail",
         "new_mail": "_sources._mail",
         "new_rows": "_sources._database",
         "Skipped": "_skipped",
@@ -106,6 +108,15 @@ else:
 
     def __dir__():
         return sorted(set(globals()) | set(_LATER))
+
+
+def _local_context() -> "Local":
+    from coflux import _local
+
+    return _local.context
+
+
+_context.set_local_loader(_local_context)
 
 __all__ = [
     "__version__",

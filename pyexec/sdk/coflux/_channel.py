@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import os
 import sys
-from _thread import RLock, allocate_lock, start_new_thread  # threading would cost every process a millisecond
+from _thread import (  # threading would cost every process a millisecond
+    RLock,
+    allocate_lock,
+    start_new_thread,
+)
 
 from coflux import _json
 

@@ -239,9 +239,7 @@ def _read(values: dict[str, Any], name: str, default: Any) -> Any:
     if found is None:
         return default
     if not isinstance(found, _Known):
-        from coflux._serialization import _codec
-
-        found = values[name] = _Known(_codec.deserialize(found))
+        found = values[name] = _Known(_context.current().deserialize(found))
     return found.value
 
 
@@ -255,9 +253,7 @@ def _values() -> dict[str, Any]:
             raise RuntimeError("the execution has its result, so its checkpoints cannot change any more")
         context.lonely()
         return context.checkpoints
-    from coflux import _local
-
-    found = _local.checkpoints.get(None)
+    found = _context.local().checkpoints.get(None)
     if found is None:
         raise RuntimeError("checkpoints can only be used inside of a task or workflow")
     return found

@@ -40,9 +40,9 @@ class ExecutionError(Exception):
         return self.error_message
 
     def __reduce__(self) -> tuple[Any, ...]:
-        from coflux import _failures
+        from coflux import _exception_state
 
-        return _failures.reduced(self)
+        return _exception_state.reduced(self)
 
 
 class ExecutionTerminated(Exception):
@@ -118,101 +118,11 @@ def closed(reason: str, error: dict[str, Any] | None = None) -> Exception:
     return BY_STATUS[reason](f"{exc}: {error['message']}") if error else exc
 
 
-class _Twin(type):
-    """The type of classes that stand for another one: they equal it, and calling them makes an object of that class.
-
-    `except` has to match both the original class and ExecutionError, so a raised error is of a class that is derived from both.
-    """
-
-    _coflux_original: Any
-
-    def __eq__(cls, other: object) -> bool:
-        return cls is other or cls._coflux_original is other
-
-    def __hash__(cls) -> int:
-        return hash(cls._coflux_original)
-
-    def __call__(cls, *args: Any, **kwargs: Any) -> Any:
-        return cls._coflux_original(*args, **kwargs)
-
-
-class _Message:
-    """error_message of a combined class, unless its exceptions have an attribute of that name themselves."""
-
-    def __get__(self, exc: object, kind: object = None) -> str:
-        return str(vars(exc).get("_coflux_message", ""))
-
-
-_classes: dict[str, type[BaseException] | None] = {}
-
-
-def rebuild(
-    error_type: str, error_message: str, packed: str | None = None, traceback: str = "", where: str = ""
-) -> BaseException:
-    """The exception for a remote error: catchable as its own class and, where Python allows both, as ExecutionError."""
-    from coflux import _failures
-
-    exc = _rebuilt(error_type, error_message, packed) or ExecutionError(error_type, error_message)
-    if traceback or where:
-        place = f'  File "", line 0, in {where}\n' if where else ""
-        _failures.put_behind(exc, place + traceback.removeprefix("Traceback (most recent call last):\n"))
-    return exc
-
-
-def _rebuilt(error_type: str, error_message: str, packed: str | None) -> BaseException | None:
-    from coflux import _failures
-
-    arguments, attributes = _failures.unpack(packed, error_message)
-    bases = attributes.pop(_failures.BASES, ())
-    original = resolve(error_type) or next(filter(None, map(resolve, bases)), None)
-    if original is None:
-        unknown = ExecutionError(error_type, error_message)
-        unknown.__cause__ = attributes.get("__cause__")
-        return unknown
-    if len(arguments) == 1 and isinstance(arguments[0], original) and _failures.is_foreign(original):
-        return arguments[0]
-    kind = combined(error_type, original)
-    made = None if kind is None else _failures.revive(kind, arguments, attributes)
-    if made is None:
-        return _failures.revive(original, arguments, attributes)
-    vars(made)["_coflux_message"] = error_message
-    return made
-
-
 def type_name(exc: BaseException) -> str:
     """The fully qualified name under which an exception is reported."""
     if type(exc) is ExecutionError:
         return exc.error_type
     return f"{type(exc).__module__}.{type(exc).__qualname__}"
-
-
-def combined(error_type: str, original: type[BaseException]) -> type[BaseException] | None:
-    """A class that is ExecutionError and the original; None if Python does not allow one."""
-    if error_type not in _classes:
-        _classes[error_type] = _combine(error_type, original)
-    return _classes[error_type]
-
-
-def _combine(error_type: str, original: type[BaseException]) -> type[BaseException] | None:
-    from coflux import _failures
-
-    if issubclass(original, ExecutionError):
-        return None
-    own = f"{original.__module__}.{original.__qualname__}" == error_type  # else the class itself cannot be imported
-    body = {
-        "__module__": original.__module__ if own else error_type.partition(".")[0],
-        "__qualname__": original.__qualname__ if own else error_type.partition(".")[2],
-        "__str__": lambda exc: vars(exc)["_coflux_message"],
-        "__reduce_ex__": lambda exc, protocol: _failures.reduced(exc),
-        "_coflux_original": original,
-        "error_type": error_type,
-        "error_message": _Message(),
-    }
-    meta: Any = _Twin if type(original) is type else type("_Twin", (_Twin, type(original)), {})
-    try:
-        return meta.__new__(meta, error_type.rpartition(".")[2], (ExecutionError, original), body)  # type: ignore[no-any-return]
-    except TypeError:
-        return None
 
 
 def resolve(error_type: str) -> type[BaseException] | None:

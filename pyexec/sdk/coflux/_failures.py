@@ -10,6 +10,11 @@ from types import FunctionType
 from typing import Any
 
 from coflux import _errors
+from coflux._exception_state import _built_in, _cut, _passed, parts, reduced, revive
+from coflux._exception_state import _revived as _revived
+
+# Pickle writes a repeated string differently if it is the same object, and keys hash the pickle.
+_revived.__module__ = __name__
 
 # How many bytes the arguments and attributes of an exception may take together, and one text among them.
 LIMIT, TEXT = 8192, 2048
@@ -86,45 +91,6 @@ class _Lenient(Pickler):
                 del state["__cause__"]  # the traceback as a whole has it
             return _nested, (_errors.type_name(obj), text(obj), arguments, {}), state
         return NotImplemented
-
-
-class _Probe(pickle.Pickler):
-    """Finds out whether a value can be pickled. The exceptions in it can."""
-
-    def reducer_override(self, obj: Any) -> Any:
-        return (BaseException, ()) if isinstance(obj, BaseException) else NotImplemented
-
-
-def reduced(exc: BaseException) -> tuple[Any, ...]:
-    """What pickle and copy make an equal exception of. One that came out of another execution becomes one of its own class."""
-    arguments, state = _passed(exc)
-    kind = getattr(type(exc), "_coflux_original", type(exc))
-    if kind.__setattr__ is BaseException.__setattr__:
-        return _revived, (kind, arguments, {}), state
-    return _revived, (kind, arguments, state)  # a frozen one
-
-
-def _revived(kind: type[BaseException], arguments: tuple[Any, ...], attributes: dict[str, Any]) -> BaseException:
-    made = revive(kind, arguments, attributes)
-    if made is None:
-        raise TypeError(f"{kind.__qualname__} cannot be made of {arguments!r}")
-    return made
-
-
-def _passed(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    """The arguments and attributes that other processes can have, and the cause."""
-    arguments, attributes = parts(exc)
-    state = {name: value for name, value in attributes.items() if _passes(value)}
-    if exc.__cause__ is not None:
-        state["__cause__"] = exc.__cause__
-    return tuple(value if _passes(value) else _cut(repr(value), 200) for value in arguments), state
-
-
-def _passes(value: Any) -> bool:
-    try:
-        return isinstance(value, (str, int)) or bool(_dumped(value, _Probe))
-    except Exception:
-        return False
 
 
 def _has_reducer(kind: Any) -> bool:
@@ -205,13 +171,6 @@ def _shrunk(value: Any, limit: int) -> Any:
     return value if _shortened(value, limit)[1] else _cut(repr(value), limit)
 
 
-def parts(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    reduced: Any = _built_in(type(exc)).__reduce__(exc)
-    state = dict(reduced[2]) if len(reduced) > 2 and reduced[2] else {}
-    state.pop("_coflux_message", None)
-    return tuple(reduced[1]), state
-
-
 def _shortened(value: Any, room: int) -> tuple[Any, int]:
     """The value, and its size: 0 if it cannot be passed on or is too large."""
     if isinstance(value, (str, bytes)):
@@ -223,16 +182,9 @@ def _shortened(value: Any, room: int) -> tuple[Any, int]:
     return value, size if size <= room else 0
 
 
-def _cut(value: Any, limit: int) -> Any:
-    if len(value) <= limit:
-        return value
-    gap = f" ... ({len(value) - limit} left out) ... "
-    return value[: limit // 2] + (gap if isinstance(value, str) else gap.encode()) + value[-limit // 2 :]
-
-
-def _dumped(value: Any, pickler: type[pickle.Pickler] = _Lenient) -> bytes:
+def _dumped(value: Any) -> bytes:
     out = io.BytesIO()
-    pickler(out, 4).dump(value)
+    _Lenient(out, 4).dump(value)
     return out.getvalue()
 
 
@@ -250,38 +202,85 @@ def unpack(packed: str | None, message: str) -> tuple[tuple[Any, ...], dict[str,
         return (message,), {}
 
 
-def revive(kind: type[BaseException], arguments: tuple[Any, ...], attributes: dict[str, Any]) -> BaseException | None:
-    """An exception with these contents; its own __init__, which may want other arguments, is not called."""
-    built_in: Any = _built_in(kind)
-    try:
-        made = _new(built_in, kind, arguments)
-        try:
-            built_in.__init__(made, *arguments)
-        except TypeError:  # UnicodeDecodeError, for example, without its arguments
-            pass
-    except Exception:
-        return None
-    if not made.args:
-        attributes = {"args": arguments, **attributes}
-    for name, value in attributes.items():
-        try:
-            BaseException.__setattr__(made, name, value)  # frozen dataclasses refuse setattr
-        except Exception:
-            pass  # a property
+class _Twin(type):
+    """The type of classes that stand for another one: they equal it, and calling them makes an object of that class.
+
+    `except` has to match both the original class and _errors.ExecutionError, so a raised error is of a class that is derived from both.
+    """
+
+    _coflux_original: Any
+
+    def __eq__(cls, other: object) -> bool:
+        return cls is other or cls._coflux_original is other
+
+    def __hash__(cls) -> int:
+        return hash(cls._coflux_original)
+
+    def __call__(cls, *args: Any, **kwargs: Any) -> Any:
+        return cls._coflux_original(*args, **kwargs)
+
+
+class _Message:
+    """error_message of a combined class, unless its exceptions have an attribute of that name themselves."""
+
+    def __get__(self, exc: object, kind: object = None) -> str:
+        return str(vars(exc).get("_coflux_message", ""))
+
+
+_classes: dict[str, type[BaseException] | None] = {}
+
+
+def rebuild(
+    error_type: str, error_message: str, packed: str | None = None, traceback: str = "", where: str = ""
+) -> BaseException:
+    """The exception for a remote error: catchable as its own class and, where Python allows both, as ExecutionError."""
+    exc = _rebuilt(error_type, error_message, packed) or _errors.ExecutionError(error_type, error_message)
+    if traceback or where:
+        place = f'  File "", line 0, in {where}\n' if where else ""
+        put_behind(exc, place + traceback.removeprefix("Traceback (most recent call last):\n"))
+    return exc
+
+
+def _rebuilt(error_type: str, error_message: str, packed: str | None) -> BaseException | None:
+    arguments, attributes = unpack(packed, error_message)
+    bases = attributes.pop(BASES, ())
+    original = _errors.resolve(error_type) or next(filter(None, map(_errors.resolve, bases)), None)
+    if original is None:
+        unknown = _errors.ExecutionError(error_type, error_message)
+        unknown.__cause__ = attributes.get("__cause__")
+        return unknown
+    if len(arguments) == 1 and isinstance(arguments[0], original) and is_foreign(original):
+        return arguments[0]
+    kind = combined(error_type, original)
+    made = None if kind is None else revive(kind, arguments, attributes)
+    if made is None:
+        return revive(original, arguments, attributes)
+    vars(made)["_coflux_message"] = error_message
     return made
 
 
-def _new(built_in: Any, kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
+def combined(error_type: str, original: type[BaseException]) -> type[BaseException] | None:
+    """A class that is ExecutionError and the original; None if Python does not allow one."""
+    if error_type not in _classes:
+        _classes[error_type] = _combine(error_type, original)
+    return _classes[error_type]
+
+
+def _combine(error_type: str, original: type[BaseException]) -> type[BaseException] | None:
+    if issubclass(original, _errors.ExecutionError):
+        return None
+    own = f"{original.__module__}.{original.__qualname__}" == error_type  # else the class itself cannot be imported
+    body = {
+        "__module__": original.__module__ if own else error_type.partition(".")[0],
+        "__qualname__": original.__qualname__ if own else error_type.partition(".")[2],
+        "__str__": lambda exc: vars(exc)["_coflux_message"],
+        "__reduce_ex__": lambda exc, protocol: reduced(exc),
+        "_coflux_original": original,
+        "error_type": error_type,
+        "error_message": _Message(),
+    }
+    meta: Any = _Twin if type(original) is type else type("_Twin", (_Twin, type(original)), {})
     try:
-        return built_in.__new__(kind, *arguments)  # type: ignore[no-any-return]
-    except TypeError:  # of several built-in classes Python wants the first one, unless another has more fields
-        return Exception.__new__(kind, *arguments)
-
-
-def _built_in(kind: type) -> Any:
-    """The class that keeps the contents of an exception, some of them in places that only it knows."""
-    for base in kind.__mro__:
-        if base.__module__ == "builtins" and issubclass(base, BaseException) and "_coflux_original" not in vars(base):
-            if base is not Exception:  # which may stand before another one
-                return base
-    return BaseException
+        return meta.__new__(meta, error_type.rpartition(".")[2], (_errors.ExecutionError, original), body)  # type: ignore[no-any-return]
+    except TypeError:
+        return None

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from coflux import _context, _errors
-from coflux._serialization import _codec
+from coflux import _context, _errors, _wire
 from coflux._generic import Generic, T_co
 from coflux._options import milliseconds
 
@@ -171,7 +170,7 @@ class Execution(Handle[T_co]):
             await self._submission.answered()
 
     def _decode(self, value: dict[str, Any] | None) -> T_co:
-        return _codec.deserialize(value)  # type: ignore[no-any-return]
+        return _context.current().deserialize(value)  # type: ignore[no-any-return]
 
     def __reduce__(self) -> tuple[object, ...]:
         return Execution, (self.id, self._module, self._target)
@@ -210,10 +209,10 @@ class Input(Handle[T_co]):
         return super()._value(outcome)
 
     def _decode(self, value: dict[str, Any] | None) -> T_co:
-        answer = _codec.plain(value)
+        answer = _wire.plain(value)
         if hasattr(self._of, "model_validate"):
             return self._of.model_validate(answer)  # type: ignore[no-any-return]
-        return _codec.moment(answer, self._of)  # type: ignore[no-any-return]
+        return _wire.moment(answer, self._of)  # type: ignore[no-any-return]
 
     def __reduce__(self) -> tuple[object, ...]:
         return getattr(self, "__orig_class__", Input), (self._id,)
@@ -249,7 +248,7 @@ def retype(fn: Any, arguments: list[Any]) -> list[Any]:
     if any(type(argument) is Input for argument in arguments):
         from coflux._signatures import _annotations
 
-        models = _annotations.input_models(fn)
+        models = _annotations.aliases_of(fn, Input)
         for index, argument in enumerate(arguments):
             if type(argument) is Input and index in models:
                 arguments[index] = models[index](argument.id)
@@ -260,7 +259,9 @@ def _exception(outcome: dict[str, Any]) -> BaseException:
     status = outcome["status"]
     if status == "error":
         error = outcome.get("error") or {}
-        return _errors.rebuild(
+        from coflux import _failures
+
+        return _failures.rebuild(
             error.get("type") or "", error.get("message") or "", error.get("exact"), error.get("traceback") or "", error.get("where") or ""
         )
     if status in _errors.BY_STATUS:

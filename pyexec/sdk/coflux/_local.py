@@ -111,6 +111,8 @@ class Local:
         self.streams: dict[str, Callable[[int, int | None, int], Iterator[Any]]] = {}  # by id: reads a part of one that runs have
         self.results: dict[str, Callable[[], Any]] = {}  # by id: reads that of an execution, which 'coflux fix' has fetched
         self.elsewhere: dict[str, Mesh] = {}  # by id or key: where assets of runs, and their files, are read
+        # The checkpoints of the current call, by name.
+        self.checkpoints: contextvars.ContextVar[dict[str, Any]] = contextvars.ContextVar("coflux_checkpoints")
 
     @property
     def metrics(self) -> Any:
@@ -126,6 +128,11 @@ class Local:
 
     def serialize(self, value: object, source: str = "", keyed: bool = False, shown: bool = False, canonical: bool = False) -> dict[str, Any]:
         return {"value": value, "key": "", "references": []}
+
+    def deserialize(self, value: dict[str, Any] | None) -> Any:
+        from coflux._serialization import _codec
+
+        return _codec.deserialize(value)
 
     def log(self, level: int, template: str | None, values: Mapping[str, object]) -> None:
         name = {0: "debug", 2: "info", 4: "warning"}.get(level, "error")
@@ -205,13 +212,9 @@ def _elsewhere(what: str) -> RuntimeError:
     return RuntimeError(f"{what} belongs to a run, and this process is not part of one")
 
 
-# What _checkpoints knows of the checkpoints of the present call, by name.
-checkpoints: contextvars.ContextVar[dict[str, Any]] = contextvars.ContextVar("coflux_checkpoints")
-
-
 def call(function: Callable[[], Any]) -> Any:
     """Calls the function, and again each time that it suspends itself."""
-    token = checkpoints.set({})
+    token = context.checkpoints.set({})
     try:
         while True:
             try:
@@ -219,7 +222,7 @@ def call(function: Callable[[], Any]) -> Any:
             except Suspended as suspended:
                 time.sleep(suspended.delay)
     finally:
-        checkpoints.reset(token)
+        context.checkpoints.reset(token)
 
 
 def tell_of_secrets(exc: BaseException, secrets: Sequence[str]) -> None:

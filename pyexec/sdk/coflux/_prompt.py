@@ -11,10 +11,10 @@ import sys
 from collections.abc import Mapping
 from typing import Any, Generic, TypeVar
 
-from coflux import _context, _json
-from coflux._serialization import _codec
+from coflux import _context, _json, _wire
 from coflux._handles import Input
 from coflux._options import tags
+from coflux._serialization import _codec
 
 TYPE_CHECKING = False
 
@@ -214,7 +214,7 @@ def _content(value: dict[str, Any]) -> dict[str, Any]:
 def _former_content(value: dict[str, Any]) -> dict[str, Any]:
     """The same in the first format of stored data, by which the questions are found that a durable run asked before an upgrade."""
     content = {"type": value["type"], "format": "json", "references": _references(value)}
-    plain = _former(_codec.plain(value))
+    plain = _former(_wire.plain(value))
     if "path" in value:
         content["path"] = hashlib.sha256(_json.dumps(plain)).hexdigest()
     else:

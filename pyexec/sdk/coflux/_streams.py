@@ -10,14 +10,12 @@ from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from coflux import _checkpoints, _context, _errors
-from coflux._serialization import _codec
 from coflux._channel import Disconnected
 from coflux._options import Streams
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
 
-    from coflux._local_streams import Made
     from coflux._options import Duration
 
 T_co = TypeVar("T_co", covariant=True)
@@ -76,10 +74,8 @@ class Stream(Generic[T_co]):
         if self._made is not None:
             return self._made.read(self._start, self._stop, self._step)
         if not _context.active():
-            from coflux import _local
-
-            if self._id in _local.context.streams:  # a client has received it
-                return _local.context.streams[self._id](self._start, self._stop, self._step)
+            if self._id in _context.local().streams:  # a client has received it
+                return _context.local().streams[self._id](self._start, self._stop, self._step)
         return StreamIterator(self)
 
     def __aiter__(self) -> AsyncIterator[T_co]:
@@ -127,8 +123,6 @@ def stream(
     as_set: Any = ...
     given = Streams(buffer=0 if buffer is as_set else buffer, timeout=None if timeout is as_set else timeout).wire()
     if not _context.active():
-        from coflux._local_streams import Made
-
         return Stream("local", _made=Made(generator))
     context = _context.current()
     limit = (context.streams if buffer is as_set else given).get("buffer")
@@ -169,6 +163,36 @@ class Steps:
         return self._context.run(self._loop.run_until_complete, step)
 
 
+class Made:
+    """The items of a generator outside of a run, each made when it is first wanted."""
+
+    def __init__(self, generator: object) -> None:
+        self._steps = Steps(generator)
+        self._items: list[Any] = []
+        self._end: BaseException | None = None
+        self._lock = threading.Lock()
+
+    def read(self, start: int, stop: int | None, step: int) -> Iterator[Any]:
+        position = start
+        while (stop is None or position < stop) and self._has(position):
+            yield self._items[position]
+            position += step
+
+    def _has(self, position: int) -> bool:
+        with self._lock:
+            while len(self._items) <= position and self._end is None:
+                try:
+                    self._items.append(self._steps.next())
+                except BaseException as exc:
+                    self._end = exc
+        if len(self._items) > position:
+            return True
+        if isinstance(self._end, (StopIteration, StopAsyncIteration)):
+            return False
+        assert self._end is not None
+        raise self._end
+
+
 _writers: list[_Writer] = []
 _counting = threading.Lock()  # for Context.writing
 
@@ -207,10 +231,8 @@ class _Writer:
             end = {"index": self._index}
             self._context.explain(None)
         except BaseException as exc:
-            from coflux._runtime import _execute
-
             self._context.explain(exc)
-            end = {"index": self._index, "error": _execute.describe(exc, None)}
+            end = {"index": self._index, "error": self._context.describe_error(exc)}
         try:
             self._steps.close()
         finally:
@@ -337,7 +359,7 @@ class StreamIterator(Generic[T_co]):
             self._last, value = inbox.items.popleft()
             if self._cursor is not None:
                 self._cursor.begin()
-            return _codec.deserialize(value)  # type: ignore[no-any-return]
+            return self._context.deserialize(value)  # type: ignore[no-any-return]
         self.close()
         assert inbox.end is not None
         if self._context.history is not None and (inbox.end.get("reason") or "complete") != "complete":
@@ -379,7 +401,9 @@ def _ending(end: dict[str, Any]) -> BaseException:
     if reason == "complete":
         return StopIteration()
     if reason == "errored" and error:
-        return _errors.rebuild(
+        from coflux import _failures
+
+        return _failures.rebuild(
             error.get("type") or "", error.get("message") or "", error.get("exact"), error.get("traceback") or "", error.get("where") or ""
         )
     return _errors.closed(reason, error)

@@ -92,9 +92,9 @@ class Target(Generic[P, T, C]):
     @property
     def definition(self) -> dict[str, object]:
         """The target as the manifest describes it."""
-        from coflux._runtime import _discover
+        from coflux._signatures import _manifest
 
-        return _discover.describe_target(self)
+        return _manifest.describe_target(self)
 
     def wire(self) -> dict[str, object]:
         """The options that are on, as both a submission and a manifest write them."""

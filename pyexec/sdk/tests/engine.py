@@ -8,6 +8,7 @@ import unittest
 
 from coflux import _context
 from coflux._channel import Channel
+from coflux._runtime._execution import Context
 
 
 class Refusal(Exception):
@@ -24,7 +25,7 @@ class EngineTest(unittest.TestCase):
         self.inp, self.out = os.fdopen(inp, "rb"), os.fdopen(out, "wb", 0)
         self.channel = Channel(read, write)
         self.directory = tempfile.TemporaryDirectory()
-        self.context = _context.Context(self.channel, "R:1:1", self.directory.name)
+        self.context = Context(self.channel, "R:1:1", self.directory.name)
         self.said = []
         self.answers = {"submit_execution": self.submitted, "cancel": lambda params: {}}
         self.children = 0

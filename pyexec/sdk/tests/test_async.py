@@ -6,8 +6,9 @@ import sys
 import threading
 import unittest
 
-import coflux as cf
 from engine import EngineTest, Refusal, outcome
+
+import coflux as cf
 
 
 @cf.task()

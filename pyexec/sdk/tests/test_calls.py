@@ -2,8 +2,9 @@ import datetime
 import threading
 import unittest
 
-import coflux as cf
 from engine import EngineTest, Refusal, outcome
+
+import coflux as cf
 
 
 @cf.task(memo=True, retries=2)

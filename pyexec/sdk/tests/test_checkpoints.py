@@ -3,9 +3,10 @@
 import pickle
 import unittest
 
+from engine import EngineTest, Refusal
+
 import coflux as cf
 from coflux import _context
-from engine import EngineTest, Refusal
 
 page = cf.Checkpoint("page", default=1)
 tried = cf.Checkpoint("tried", default=0)

@@ -19,7 +19,7 @@ import zoneinfo
 from unittest import mock
 
 import coflux as cf
-from coflux import _json
+from coflux import _json, _wire
 from coflux._serialization import _codec, _encoder, _fragments
 
 
@@ -408,17 +408,17 @@ class CodecTest(unittest.TestCase):
             self.both(script)
 
     def test_paths_of_python_3_13(self):
-        path = _encoder.write_file(pickle.dumps(pathlib.Path("x"), 2).replace(b"cpathlib\n", b"cpathlib._local\n"), self.directory, "")
+        path = _wire.write_file(pickle.dumps(pathlib.Path("x"), 2).replace(b"cpathlib\n", b"cpathlib._local\n"), self.directory, "")
         self.assertEqual(_fragments.decode("pickle", path, {}), pathlib.Path("x"))
 
     def test_what_cannot_be_read(self):
-        path = _encoder.write_file(b"cabsent\nRow\n.", self.directory, "")
+        path = _wire.write_file(b"cabsent\nRow\n.", self.directory, "")
         with self.assertRaisesRegex(ValueError, "a value of the type Row cannot be read here: ModuleNotFoundError: No module named 'absent'"):
             _fragments.decode("pickle", path, {"type": "Row"})
 
     def test_models_of_other_adapters(self):
         """The JSON of a model, with the name of its class."""
-        path = _encoder.write_file(b'{"text": "x"}', self.directory, "")
+        path = _wire.write_file(b'{"text": "x"}', self.directory, "")
         got = _fragments.decode("json", path, {"model": f"{__name__}.Outer.Model"})
         self.assertEqual((type(got), got.text), (Outer.Model, "x"))
         for name in ("no.such.Model", f"{__name__}.Absent"):
@@ -473,7 +473,7 @@ class CodecTest(unittest.TestCase):
 
         sys.modules[__name__].TopModel = Outer.Model
         data = pickle.dumps({"a": 1})
-        path = _encoder.write_file(data, self.directory, "")
+        path = _wire.write_file(data, self.directory, "")
         for wire, want in [
             ({"type": "inline", "format": "pickle", "value": base64.b64encode(data).decode()}, {"a": 1}),
             ({"type": "file", "format": "pickle", "path": path}, {"a": 1}),
@@ -486,7 +486,7 @@ class CodecTest(unittest.TestCase):
             _codec.deserialize({"type": "inline", "format": "odd", "value": 1})
 
     def test_json_fragments_without_model(self):
-        path = _encoder.write_file(b'{"a": [1]}', self.directory, "")
+        path = _wire.write_file(b'{"a": [1]}', self.directory, "")
         self.assertEqual(_fragments.decode("json", path, {}), {"a": [1]})
 
 

@@ -9,8 +9,8 @@ import threading
 import unittest
 
 import coflux as cf
-from coflux import _errors
-from coflux._runtime import _execute
+from coflux import _failures
+from coflux._runtime import _traceback
 from coflux._serialization import _codec
 
 
@@ -57,8 +57,8 @@ class Report:
 
 def caught(exc):
     """The exception as whoever waits for the task that raised it gets it."""
-    error = json.loads(json.dumps(_execute.describe(exc, None)))
-    return _errors.rebuild(error["type"], error["message"], error["exact"], error["traceback"], "clean, step 2")
+    error = json.loads(json.dumps(_traceback.describe(exc, None)))
+    return _failures.rebuild(error["type"], error["message"], error["exact"], error["traceback"], "clean, step 2")
 
 
 def passed(value):

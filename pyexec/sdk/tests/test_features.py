@@ -12,9 +12,10 @@ import unittest
 import uuid
 from unittest import mock
 
+from engine import EngineTest, Refusal, outcome
+
 import coflux as cf
 from coflux import _metrics
-from engine import EngineTest, Refusal, outcome
 
 
 class Answer:

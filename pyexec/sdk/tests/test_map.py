@@ -11,11 +11,12 @@ import threading
 import time
 import unittest
 
+from engine import EngineTest, Refusal, outcome
+
 import coflux as cf
 from coflux._parallel import _batch_sizes, _failed_items, _map
 from coflux._runtime import _batch, _loader
 from coflux._serialization import _codec
-from engine import EngineTest, Refusal, outcome
 
 
 @cf.task

@@ -8,9 +8,10 @@ import sys
 import tempfile
 import unittest
 
+from engine import EngineTest
+
 import coflux
 import coflux as cf
-from engine import EngineTest
 
 HEAD = "from coflux import task, workflow\n"
 

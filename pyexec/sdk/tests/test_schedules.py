@@ -3,6 +3,7 @@ from datetime import datetime, timedelta, timezone
 
 import coflux
 from coflux import _context, workflow
+from coflux._runtime._execution import Context
 
 
 class SchedulesTest(unittest.TestCase):
@@ -57,7 +58,7 @@ class SchedulesTest(unittest.TestCase):
 
     def test_scheduled_time(self):
         self.assertIsNone(coflux.scheduled_time())
-        context = _context.Context(None, "R:1:1", "")
+        context = Context(None, "R:1:1", "")
         context.scheduled_at = 1_767_225_600_000
         _context.enter(context)
         self.addCleanup(_context.leave)

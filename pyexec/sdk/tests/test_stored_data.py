@@ -15,7 +15,7 @@ import tempfile
 import unittest
 
 import coflux
-from coflux import _errors, _failures
+from coflux import _failures
 from coflux._code import _hash
 from coflux._serialization import _codec, _fragments
 
@@ -57,7 +57,7 @@ def samples():
         "metric": coflux.Metric("loss", group="training", scale=coflux.MetricScale("y")),
         "cost": coflux.Cost("shop/build", 1, 2, 0, 1.5, 10, 20, True, None, 3, 4, 5),
         "execution error": coflux.ExecutionError("shop.Declined", "no funds"),
-        "remote error": _errors.rebuild("builtins.KeyError", "'a'", None, "traceback"),
+        "remote error": _failures.rebuild("builtins.KeyError", "'a'", None, "traceback"),
         "cancelled": coflux.ExecutionCancelled(),
         "chained error": chained(),
         "function": coflux.log_info,
@@ -112,17 +112,17 @@ class StoredData(unittest.TestCase):
             if name != "closure":
                 with self.subTest(name):
                     loaded = _fragments.copied(value)[0]
-                    old = _fragments._load(base64.b64decode(self.stored["pickles"][name]), [])
+                    old = _fragments._load(base64.b64decode(self.stored["pickles"][name]))
                     self.assertIs(type(old), type(loaded))
                     self.assertEqual(state(old), state(loaded))
 
     def test_old_closure_loads_in_its_python_version(self):
         data = base64.b64decode(self.stored["pickles"]["closure"])
         if VERSION == "3.10":
-            self.assertEqual(_fragments._load(data, [])(1), 3)
+            self.assertEqual(_fragments._load(data)(1), 3)
         else:
             with self.assertRaisesRegex(ValueError, "comes from Python 3.10"):
-                _fragments._load(data, [])
+                _fragments._load(data)
 
     def test_new_pickles_have_the_old_names(self):
         """Older nodes read them during an upgrade."""
@@ -132,7 +132,7 @@ class StoredData(unittest.TestCase):
                 self.assertEqual(strings(_fragments._dumps(value)), strings(old))
 
     def test_old_exception_state_loads(self):
-        error = _errors.rebuild("builtins.ValueError", "outer", self.stored["exception"])
+        error = _failures.rebuild("builtins.ValueError", "outer", self.stored["exception"])
         self.assertIs(type(error.__cause__), coflux.ExecutionTimeout)
         self.assertEqual(_failures.pack(chained()), self.stored["exception"])
         self.assertEqual(str(copy.copy(coflux.ExecutionError("a.B", "c"))), "c")
@@ -141,7 +141,7 @@ class StoredData(unittest.TestCase):
         for name in self.stored["names"]:
             with self.subTest(name):
                 module, _, attribute = name.rpartition(".")
-                found = _fragments._load(f"c{module}\n{attribute}\n.".encode(), [])
+                found = _fragments._load(f"c{module}\n{attribute}\n.".encode())
                 self.assertEqual(found.__name__, attribute)
 
     def test_keys_are_unchanged(self):

@@ -8,10 +8,11 @@ import sqlite3
 import threading
 import unittest
 
+from engine import EngineTest
+
 import coflux as cf
 from coflux import _streams, _target
 from coflux._serialization import _codec
-from engine import EngineTest
 
 
 def inline(value):

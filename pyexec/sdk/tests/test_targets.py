@@ -9,7 +9,7 @@ import unittest
 
 import coflux as cf
 from coflux import _errors, _failures, _handles
-from coflux._runtime import _execute, _traceback
+from coflux._runtime import _traceback
 
 
 @cf.task()
@@ -149,17 +149,17 @@ class Declined(LookupError):
 
 class ErrorTest(unittest.TestCase):
     def test_rebuilt_errors_are_both(self):
-        exc = _errors.rebuild("builtins.ZeroDivisionError", "no")
+        exc = _failures.rebuild("builtins.ZeroDivisionError", "no")
         self.assertIsInstance(exc, cf.ExecutionError)
         self.assertIsInstance(exc, ZeroDivisionError)
         self.assertEqual((str(exc), exc.error_type, type(exc).__name__), ("no", "builtins.ZeroDivisionError", "ZeroDivisionError"))
         self.assertEqual(_errors.type_name(exc), "builtins.ZeroDivisionError")
-        self.assertIs(type(exc), type(_errors.rebuild("builtins.ZeroDivisionError", "again")))
-        self.assertEqual(str(_errors.rebuild("builtins.KeyError", "k")), "k")
+        self.assertIs(type(exc), type(_failures.rebuild("builtins.ZeroDivisionError", "again")))
+        self.assertEqual(str(_failures.rebuild("builtins.KeyError", "k")), "k")
 
     def test_plain_where_it_cannot_be_rebuilt(self):
         for name in ["no.such.Module", "builtins.Exception", "builtins.int", "", "builtins.BaseException", "Odd"]:
-            exc = _errors.rebuild(name, "text")
+            exc = _failures.rebuild(name, "text")
             self.assertIs(type(exc), cf.ExecutionError)
             self.assertEqual((str(exc), _errors.type_name(exc)), ("text", name))
 
@@ -180,29 +180,29 @@ class ErrorTest(unittest.TestCase):
             (decline, {"key": "k7", "reason": "late", "args": ("no such key: k7",)}),
         ]:
             with self.subTest(type(exc).__name__):
-                sent = json.loads(json.dumps(_execute.describe(exc, None)))
+                sent = json.loads(json.dumps(_traceback.describe(exc, None)))
                 for _ in range(2):  # a second time for one that goes on to the caller of its caller
-                    got = _errors.rebuild(sent["type"], sent["message"], sent["exact"])
+                    got = _failures.rebuild(sent["type"], sent["message"], sent["exact"])
                     self.assertIsInstance(got, type(exc))
                     self.assertIsInstance(got, cf.ExecutionError)
                     self.assertEqual(str(got), str(exc))
                     self.assertEqual({name: getattr(got, name) for name in contents}, contents)
-                    sent = _execute.describe(got, None)
+                    sent = _traceback.describe(got, None)
                 self.assertLess(len(sent["exact"]), 16384)
-                foreign = _errors.rebuild(sent["type"], sent["message"])  # other adapters send no more
+                foreign = _failures.rebuild(sent["type"], sent["message"])  # other adapters send no more
                 self.assertIsInstance(foreign, type(exc))
                 self.assertEqual(str(foreign), str(exc))
 
     @unittest.skipIf(sys.version_info < (3, 11), "there are no groups of exceptions")
     def test_groups(self):
         group = ExceptionGroup("several", [Declined("k7", reason="late"), OSError(2, "no")])  # noqa: F821
-        sent = _execute.describe(group, None)
-        got = _errors.rebuild(sent["type"], sent["message"], sent["exact"])
+        sent = _traceback.describe(group, None)
+        got = _failures.rebuild(sent["type"], sent["message"], sent["exact"])
         self.assertEqual([got.split(kind)[0].exceptions[0].args for kind in (Declined, OSError)], [("no such key: k7",), (2, "no")])
 
     def test_tracebacks_end_at_the_line_that_failed(self):
         there = 'Traceback (most recent call last):\n  File "/x/steps.py", line 3, in clean\n    row["price"]\n'
-        exc = _errors.rebuild("builtins.KeyError", "'price'", None, there, "clean, step 2, on node b")
+        exc = _failures.rebuild("builtins.KeyError", "'price'", None, there, "clean, step 2, on node b")
         try:
             try:
                 raise exc
@@ -225,8 +225,8 @@ class ErrorTest(unittest.TestCase):
 
         exc = Late("k7", reason="late")
         for _ in range(2):
-            sent = _execute.describe(exc, None)
-            exc = _errors.rebuild(sent["type"], sent["message"], sent["exact"])
+            sent = _traceback.describe(exc, None)
+            exc = _failures.rebuild(sent["type"], sent["message"], sent["exact"])
             self.assertTrue(isinstance(exc, Declined) and isinstance(exc, cf.ExecutionError))
             self.assertEqual((exc.reason, type(exc).__name__, exc.error_type), ("late", "Late", _errors.type_name(Late("k", reason=""))))
             self.assertFalse(any(name.startswith("_coflux_b") for name in vars(exc)))
@@ -240,9 +240,9 @@ class ErrorTest(unittest.TestCase):
         except RuntimeError as caught:
             exc = caught
         for step in ("first", "second"):
-            sent = _execute.describe(exc, None)
+            sent = _traceback.describe(exc, None)
             frames = sent["traceback"].rpartition("RuntimeError: ")[0]  # the engine passes them on without the message
-            exc = _errors.rebuild(sent["type"], sent["message"], sent["exact"], frames, step)
+            exc = _failures.rebuild(sent["type"], sent["message"], sent["exact"], frames, step)
             self.assertTrue(isinstance(exc, RuntimeError) and isinstance(exc.__cause__, KeyError))
             self.assertEqual(exc.__cause__.args, ("url",))
             try:

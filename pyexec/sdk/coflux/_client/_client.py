@@ -13,12 +13,12 @@ from collections.abc import Sequence
 from typing import Any, overload
 
 from coflux import _costs
-from coflux._client import _credentials, _values
+from coflux._client import _cost_report, _credentials, _values
+from coflux._client._runs import Run, Watch
+from coflux._client._transport import Call, Mesh, Refusal, parse
 from coflux._generic import P, T
 from coflux._labels import texts
-from coflux._client._transport import Call, Mesh, Refusal, parse
 from coflux._options import priority as _checked_priority
-from coflux._client._runs import Run, Watch
 from coflux._target import Target
 
 
@@ -182,7 +182,7 @@ class Client:
         since: only runs that were started so long ago at most, as in "7d", or from then on. By default, those of 30 days.
         workflow: only runs of this one, by its name or as "module/name".
         """
-        return _costs.ask(self, by, since=None if since is None else _costs.milliseconds(since), workflow=workflow)
+        return _cost_report.ask(self, by, since=None if since is None else _cost_report.milliseconds(since), workflow=workflow)
 
     def _schemas(self, workspace: str, module: str, name: str) -> dict[str, dict[str, Any]]:
         """What the parameters of a workflow take, in their order."""

@@ -14,9 +14,9 @@ from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from coflux import _costs, _errors, _local
-from coflux._client import _values
-from coflux._serialization import _codec
+from coflux._client import _cost_report, _values
 from coflux._client._transport import Call, Ended
+from coflux._serialization import _codec
 
 if TYPE_CHECKING:
     from coflux._client._client import Client
@@ -149,7 +149,7 @@ class Run(concurrent.futures.Future[T]):
 
         by: what a row is about: "task" or "node".
         """
-        return _costs.ask(self._client, by, runId=self.id)
+        return _cost_report.ask(self._client, by, runId=self.id)
 
     def __reduce__(self) -> tuple[object, ...]:
         raise TypeError(f"{self!r} belongs to this process. Pass on its id, or its result()")

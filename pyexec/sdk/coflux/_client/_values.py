@@ -12,10 +12,10 @@ import urllib.parse
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from coflux import _errors, _files, _json, _local
-from coflux._serialization import _codec
+from coflux import _errors, _failures, _files, _json, _local
 from coflux._assets import Asset, AssetMetadata
 from coflux._client._transport import Mesh
+from coflux._serialization import _codec
 
 # For how many seconds a node waits for the next item of a stream before it says that there is none.
 WAIT = 30.0
@@ -150,7 +150,7 @@ def _items(mesh: Mesh, workspace: str, stream: str, start: int, stop: int | None
                 error = end["error"]
                 if error is None or end["reason"] != "errored":
                     raise _errors.closed(end["reason"], error)
-                raise _errors.rebuild(error["type"], error["message"], end.get("exact"), _traceback(error["frames"]), end.get("where", ""))
+                raise _failures.rebuild(error["type"], error["message"], end.get("exact"), _traceback(error["frames"]), end.get("where", ""))
             for item in page["items"][::step]:
                 if stop is None or position < stop:
                     yield _value(mesh, item["value"], item.get("exact"))
@@ -176,7 +176,7 @@ def failure(run: dict[str, Any]) -> BaseException | None:
     if result["type"] != "error":
         return _errors.terminated(result["type"], None if result["type"] == "cancelled" else result.get("reason"))
     error = result["error"]
-    return _errors.rebuild(error["type"], error["message"], run.get("exact"), _traceback(error["frames"]), run.get("where", ""))
+    return _failures.rebuild(error["type"], error["message"], run.get("exact"), _traceback(error["frames"]), run.get("where", ""))
 
 
 def _traceback(frames: list[dict[str, Any]]) -> str:

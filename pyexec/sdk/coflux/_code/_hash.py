@@ -10,7 +10,6 @@ from __future__ import annotations
 import enum
 import os
 import sys
-
 from types import CodeType, FunctionType, ModuleType
 
 from coflux._code import _snapshot

@@ -20,7 +20,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 from coflux import _context
-from coflux._durable import _replay
+from coflux._durable import _timers
 
 if TYPE_CHECKING:
     from coflux._durable._history import History, Observation
@@ -125,7 +125,7 @@ class Order:
                 self._remove(timer)
                 callback(*args)
 
-        timer.handle = _replay.call_at(self.loop, when, expire, context=variables)
+        timer.handle = _timers.call_at(self.loop, when, expire, context=variables)
         self._timers[timer] = None
         if len(self._timers) > self._prune_at:
             self._prune()
@@ -180,7 +180,7 @@ class Order:
             if not self._arrived or any(wait.name is None for wait in self._waits):
                 return True
             if not self._diverged:  # the function may be busy with I/O of its own
-                self._stall = self._stall or _replay.call_at(self.loop, self.loop.time() + _STALL, self._stalled)
+                self._stall = self._stall or _timers.call_at(self.loop, self.loop.time() + _STALL, self._stalled)
                 return True
             self.history.skip(events.popleft()["id"])
         return False
@@ -230,7 +230,7 @@ class Order:
         if self._suspense is not None:
             self._suspense.cancel()
         if (left := due - time.monotonic()) > 0:
-            self._suspense = _replay.call_at(self.loop, self.loop.time() + left, self.schedule)
+            self._suspense = _timers.call_at(self.loop, self.loop.time() + left, self.schedule)
         else:
             _context.current().suspend_until(sorted({wait.key for wait in self._waits if wait.key is not None}))
 

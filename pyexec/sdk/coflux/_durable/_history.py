@@ -336,10 +336,8 @@ class History:
 
     def _start_over(self) -> None:
         """Stores the checkpoints as the function has set them, for an attempt that is no replay."""
-        from coflux import _checkpoints
-
         self._redo_last_turn()
-        _checkpoints.resend(self._rewound)
+        self._context.resend_checkpoints(self._rewound)
 
     def suspending(self, caller: FrameType) -> None:
         """Warns about a suspend() that has ended several attempts in a row that got no further."""

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from coflux._durable._history import History
 from coflux._code._import_hooks import Watcher
+from coflux._durable import _timers
+from coflux._durable._history import History
 from coflux._parameters import unwrapped
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from asyncio import TimerHandle
-    from collections.abc import Callable
     from types import ModuleType
     from typing import Any
 
@@ -23,10 +22,6 @@ _LOST_VARIABLE = (
 )
 
 _watcher: Watcher | None = None
-
-# asyncio's own BaseEventLoop.call_at, once it is replaced.
-call_at: Callable[..., TimerHandle]
-
 
 def begin(context: Context, target: Target[..., Any], given: dict[str, Any]) -> None:
     """Gives the context its history. given is pyexec.History."""
@@ -57,8 +52,7 @@ def _watch_asyncio() -> None:
 
 def _hook_timers(_: str, asyncio: ModuleType) -> None:
     """Routes the timers of event loops through _event_order."""
-    global call_at
-    call_at = asyncio.BaseEventLoop.call_at
+    call_at = _timers.call_at = asyncio.BaseEventLoop.call_at
 
     def ordered(loop: Any, when: float, callback: Any, *args: Any, context: Any = None) -> Any:
         from coflux._durable import _event_order

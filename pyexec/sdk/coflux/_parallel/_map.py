@@ -20,10 +20,9 @@ from _thread import allocate_lock, start_new_thread
 from collections import deque
 
 from coflux import _context, _errors
-from coflux._durable import _history
-from coflux._parallel import _failed_items
-from coflux._runtime import _batch, _loader
 from coflux._channel import Disconnected
+from coflux._durable import _history
+from coflux._parallel import _batching, _failed_items
 from coflux._parallel._batch_sizes import MAPS, Sizes
 
 TYPE_CHECKING = False
@@ -81,11 +80,11 @@ class Mapping:
         self._context = _context.current()
         self._return = return_exceptions
         self._chunksize = chunksize
-        self._alone = chunksize == 1 or bool(_batch.apart(target)) or not chunksize and self._context.maps >= MAPS
+        self._alone = chunksize == 1 or bool(_batching.apart(target)) or not chunksize and self._context.maps >= MAPS
         self._batched, self._retried = target, target
         if not self._alone:
             self._batched = target._with(retries=0)
-            self._retried = _batch.once_less(target)
+            self._retried = _batching.once_less(target)
         self._failed = _failed_items.FailedItems(target)
         self._unread: dict[int, _failed_items.FailedItem] = {}  # of the current batch, by position
         self._repaired = _failed_items.repaired(target)
@@ -162,9 +161,9 @@ class Mapping:
             self._pause = time.monotonic() - asked
             with self._turn:
                 if item is not None:
-                    size = sum(map(_batch.weight, item)) + (size if self._lot else 0)
+                    size = sum(map(_batching.weight, item)) + (size if self._lot else 0)
                     self._lot.append(item)
-                if item is None or len(self._lot) >= self._size or size > _batch.BYTES:
+                if item is None or len(self._lot) >= self._size or size > _batching.BYTES:
                     self._weight = size / max(1, len(self._lot))
                     self._put()
                     if item is None:
@@ -247,7 +246,7 @@ class Mapping:
         known = sizes.get()
         # Only the decision for batches is stored, so a later attempt of a durable run must not come to another one.
         resumed = (self._context.history is not None or self._context.no_history) and not self._context.execution_id.endswith(":1")
-        if len(known) == 1 and (_loader.seconds() > QUICK and not resumed or "gpu" in self._target.needs):  # GPUs are chosen before the import
+        if len(known) == 1 and (self._context.import_seconds() > QUICK and not resumed or "gpu" in self._target.needs):  # GPUs are chosen before the import
             known = ((0, 1), STEPS)
             sizes.set(known)
         return bool(known[0] == (0, 1))
@@ -420,7 +419,7 @@ class Mapping:
         assert part.handle is not None
         if _context.patience.get() is not None:  # the caller is suspended if it takes longer
             return part.handle.result()
-        patience = PATIENCE + (IMPORTS * _loader.seconds() if self._shared and not self._measured else 0)
+        patience = PATIENCE + (IMPORTS * self._context.import_seconds() if self._shared and not self._measured else 0)
         while not self._ended and self._steps < MOST:
             if _has_ended(part.handle, patience):
                 break
@@ -493,7 +492,7 @@ def _peek(handle: Execution[Any]) -> Any:
 def check(target: Target[..., Any], chunksize: int | None) -> None:
     if chunksize is not None and (not isinstance(chunksize, int) or isinstance(chunksize, bool) or chunksize < 1):
         raise ValueError(f"chunksize is a number from 1, or None, not {chunksize!r}")
-    problem = "" if chunksize in (None, 1) else _batch.apart(target)
+    problem = "" if chunksize in (None, 1) else _batching.apart(target)
     if problem:
         raise ValueError(f"{target.name} cannot be called in batches, because {problem}. Leave chunksize out")
 

@@ -13,8 +13,10 @@ import time
 from _contextvars import copy_context
 from _thread import allocate_lock, start_new_thread
 
-from coflux import _context, _errors, _target
+from coflux import _errors, _target
+from coflux._parallel._batching import REFERENCES, refers
 from coflux._runtime import _loader, _missing_paths, _shutdown
+from coflux._runtime._execution import Alone
 from coflux._serialization import _encoder
 
 TYPE_CHECKING = False
@@ -28,62 +30,8 @@ if TYPE_CHECKING:
 # A batch whose results take more bytes in memory than this makes no further call.
 LARGE = 32 << 20
 
-# How many bytes the items of a batch take in memory, about.
-BYTES = 1 << 20
-
-# How many handles, assets and streams may be among the items of a batch, or among its results: the mesh keeps each of them in its tables.
-REFERENCES = 256
-
 # Values of these types stay as they are, whatever a later call does.
 _FIXED = frozenset((str, int, float, bool, bytes, type(None)))
-
-
-def apart(target: _target.Target[..., Any]) -> str:
-    """Why each call of the target needs a step of its own; "" if one may make several."""
-    options = target.options
-    reasons = {
-        "it is a workflow": target.kind == "workflow",
-        "it is a stub": target.stub,
-        "it has yield": bool(getattr(getattr(target.fn, "__code__", None), "co_flags", 0) & 0x220),  # CO_GENERATOR, CO_ASYNC_GENERATOR
-        "it has the option wait": bool(options.wait),
-        "it has a cache": options.cache is not None,
-        "it has the option defer": options.defer is not None,
-        "it is recurrent": "recurrent" in options.flags,
-        "it has a delay": options.delay_ms > 0,
-        "it has a memo": bool(options.memo) or options.memo is None and _context.active() and _context.current().memo,
-        "it has a rate": any("rate" in bound for _, bound in target.shared),
-        "its concurrency depends on an argument": any("{" in name for name, _ in target.shared),
-        "it has a limit of processor time": "cpu" in target.limits,
-    }
-    return next((reason for reason, holds in reasons.items() if holds), "")
-
-
-def once_less(target: _target.Target[..., Any]) -> _target.Target[..., Any]:
-    """The target for a call that was made once already."""
-    from coflux._options import Retries
-
-    retries = target.options.retries
-    if retries is None:
-        return target
-    pause = target._with(delay=retries.backoff[0])
-    if retries.limit is None:
-        return pause
-    return pause._with(retries=Retries(retries.limit - 1, backoff=retries.backoff, when=retries.when))
-
-
-def weight(value: Any) -> int:
-    """How many bytes a value takes, about. Of a list or dict, the first parts count for all."""
-    if refers(value):
-        return BYTES // REFERENCES
-    size = sys.getsizeof(value)
-    if isinstance(value, (list, tuple, dict)) and value:
-        parts = list(value.values() if isinstance(value, dict) else value)
-        size += sum(map(sys.getsizeof, parts[:8])) * len(parts) // min(8, len(parts))
-    return size
-
-
-class Alone(BaseException):
-    """Ends a call that can only be made by a step of its own, because it suspends itself or has checkpoints."""
 
 
 def run(context: Context, target: _target.Target[..., Any], items: Sequence[Any], settings: dict[str, Any]) -> dict[str, object]:
@@ -177,10 +125,10 @@ class _Calls:
         return self._context.serialize(found, f"{self._target.name}() returned")
 
     def _failed(self, position: int, exc: BaseException, call: str = "") -> dict[str, Any]:
-        from coflux._runtime import _execute
+        from coflux._runtime import _traceback
 
         where = f"item {self._first + position}"
-        error = _execute.describe(exc, self._target)
+        error = _traceback.describe(exc, self._target)
         if not self._failures:  # once is enough
             self._context.explain(exc)
         self._context.log(5, f"{where}{call and f', {call}'}: {error['type']}: {error['message']}", {})
@@ -241,10 +189,6 @@ def _separate(value: Any) -> tuple[Any, int]:
         return _fragments.copied(value)
     except Exception:  # what cannot be passed on is refused when the results are sent
         return value, sys.getsizeof(value)
-
-
-def refers(value: object) -> bool:
-    return type(value).__module__.startswith("coflux.")
 
 
 def _seeded() -> list[Callable[[], object]]:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import ast
 import os
 import sys
-
 from collections.abc import Iterator
 
 from coflux._code._snapshot import Recorder

@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
-import inspect
 import json
 import os
 import pkgutil
-import re
 import sys
-
 from types import FunctionType, ModuleType
 from typing import Any
 
-from coflux import _errors, _limits, _target
+from coflux import _errors, _target
 from coflux._code import _snapshot
-from coflux._runtime import _deferred_imports, _error_hints, _install_hints, _loader, _seeds, _traceback, _write_guard
-from coflux._signatures import _schemas
-
+from coflux._runtime import (
+    _deferred_imports,
+    _error_hints,
+    _install_hints,
+    _loader,
+    _seeds,
+    _traceback,
+    _write_guard,
+)
+from coflux._signatures._manifest import describe_target
 
 # How many of them are named at most.
 MOST_PLAIN = 1000
@@ -138,88 +142,3 @@ def _hint(name: str, exc: BaseException) -> str:
         " is not set in the environment. Modules are imported without secrets: if it is one, name it in"
         f" @task(secrets=({exc.args[0]!r},)) and read it inside of the function"
     )
-
-
-def describe_target(target: _target.Target[..., Any]) -> dict[str, Any]:
-    described: dict[str, Any] = {
-        "module": target.module,
-        "name": target.name,
-        "type": target.kind,
-        "parameters": _parameters(target.fn),
-    }
-    options = target.wire()
-    if options.get("memo") is False:  # for calls; a manifest says what is on
-        del options["memo"]
-    described.update(options)
-    if target.limits:
-        described["limits"] = target.limits
-    if target.shared:
-        described["concurrency"] = [_shared(name, bound, described["parameters"]) for name, bound in target.shared]
-    if target.needs:
-        described["needs"] = target.needs
-    if target.reuse:
-        described["reuse_process"] = target.reuse
-    if target.secrets:
-        described["secrets"] = target.secrets
-    if target.schedule:
-        described["schedule"] = target.schedule
-    if target.on is not None:
-        described["trigger"] = target.on.wire(target)
-    if target.watch:
-        described["watch"] = target.watch
-    if target.share:
-        described["share"] = target.share
-    text = inspect.getdoc(target.fn)
-    if text:
-        described["instruction"] = text[:5000]
-    return described
-
-
-def _shared(name: str, bound: dict[str, object], parameters: list[dict[str, Any]]) -> dict[str, Any]:
-    indexes = {parameter["name"]: index for index, parameter in enumerate(parameters)}
-    used = [indexes[parameter] for parameter in _limits.placeholders("", name)]
-    return {"name": name, **bound, "params": [{"index": index, "default": parameters[index]["default"] or ""} for index in used]}
-
-
-def _signature(fn: Any) -> inspect.Signature:
-    if sys.version_info >= (3, 14):
-        import annotationlib
-
-        # As they are written: evaluating annotations that name something unknown would raise.
-        return inspect.signature(fn, annotation_format=annotationlib.Format.STRING)
-    return inspect.signature(fn)
-
-
-def _parameters(fn: Any) -> list[dict[str, Any]]:
-    described = [_parameter(parameter) for parameter in _signature(fn).parameters.values()]
-    schemas = _schemas.schemas(fn)
-    return [{**each, "schema": schemas[each["name"]]} if each["name"] in schemas else each for each in described]
-
-
-def _parameter(parameter: inspect.Parameter) -> dict[str, Any]:
-    default = annotation = None
-    optional = False
-    if parameter.default is not parameter.empty:
-        try:
-            default = json.dumps(parameter.default, allow_nan=False, separators=(",", ":"))
-        except (TypeError, ValueError):
-            optional = True  # not JSON: shown as having none, Python applies it all the same
-    if parameter.annotation is not parameter.empty:
-        annotation = parameter.annotation if isinstance(parameter.annotation, str) else _annotation(parameter.annotation)
-    if parameter.kind is parameter.VAR_POSITIONAL:
-        default, annotation = "[]", f"list[{annotation}]" if annotation else "list"
-    elif parameter.kind is parameter.VAR_KEYWORD:
-        default, annotation = "{}", f"dict[str, {annotation}]" if annotation else "dict"
-    described = {"name": parameter.name, "annotation": annotation, "default": default}
-    return {**described, "optional": True} if optional else described
-
-
-# Names of modules before a name, and texts, which may look like them.
-_QUALIFIED = re.compile(r"""('[^']*'|"[^"]*")|\b(?:[A-Za-z_]\w*\.)+(?=[A-Za-z_])""")
-
-
-def _annotation(value: object) -> str:
-    """As people write it: Path, list[Path]."""
-    if isinstance(value, type) and not hasattr(value, "__origin__"):
-        return value.__qualname__
-    return _QUALIFIED.sub(lambda found: found[1] or "", str(value))

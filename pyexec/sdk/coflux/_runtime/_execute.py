@@ -7,14 +7,16 @@ import sys
 import time
 
 from coflux import _context, _errors, _handles, _json, _limits, _target
+from coflux._channel import Channel
 from coflux._code import _snapshot
 from coflux._durable import _replay
-from coflux._runtime import _loader, _missing_paths, _output, _preload, _shutdown
-from coflux._channel import Channel
-from coflux._serialization._codec import deserialize, is_exact
-from coflux._serialization._engine_paths import EnginePaths
 from coflux._parameters import unwrapped
+from coflux._runtime import _loader, _missing_paths, _output, _preload, _shutdown
+from coflux._runtime._execution import Context
+from coflux._serialization._codec import deserialize
+from coflux._serialization._engine_paths import EnginePaths
 from coflux._version import API_VERSION
+from coflux._wire import is_exact
 
 TYPE_CHECKING = False
 
@@ -63,7 +65,7 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
     global _process
     process = _process
     directory = params.get("values_dir") or os.environ.get("TMPDIR") or "/tmp"
-    context = _context.Context(channel, params["execution_id"], directory)
+    context = Context(channel, params["execution_id"], directory)
     context.scheduled_at, context.zone, context.zone_offset = params.get("scheduled_at"), params.get("zone"), params.get("zone_offset", 0)
     context.checkpoints = params.get("checkpoints") or {}
     context.memo = params.get("memo", False)
@@ -153,9 +155,11 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
     except BaseException as exc:
         if os.getpid() != channel.pid:
             raise
+        from coflux._runtime import _traceback
+
         _shutdown.flush()
         context.explain(exc)
-        context.end("execution_error", {"error": describe(exc, target), "used": _usage.so_far()}, _shutdown.LEAST)
+        context.end("execution_error", {"error": _traceback.describe(exc, target), "used": _usage.so_far()}, _shutdown.LEAST)
     else:
         _shutdown.flush()
         freed = {} if process is None else process.freed(context)
@@ -184,7 +188,7 @@ def find(module_name: str, name: str) -> _target.Target[..., Any]:
     return found
 
 
-def _explain(context: _context.Context, exc: BaseException | None, target: _target.Target[..., Any], home: str) -> None:
+def _explain(context: Context, exc: BaseException | None, target: _target.Target[..., Any], home: str) -> None:
     """Logs what helps with an error beside its message, or with files that the function has not found."""
     versions = sys.modules.get("coflux._serialization._package_versions")
     for difference in versions.differences(exc is not None) if versions else ():
@@ -201,27 +205,3 @@ def _explain(context: _context.Context, exc: BaseException | None, target: _targ
         return
     if hint:
         context.log(4, hint, {})
-
-
-def describe(exc: BaseException, target: _target.Target[..., Any] | None) -> dict[str, object]:
-    from coflux import _failures
-    from coflux._runtime import _traceback
-
-    retryable = None
-    if target is not None and target.options.retries is not None:
-        try:
-            retryable = target.options.retries.accepts(exc)  # type: ignore[arg-type]  # also sys.exit and the like
-        except Exception as other:
-            exc = other
-    described: dict[str, object] = {
-        "type": _errors.type_name(exc),
-        "message": _failures.text(exc),
-        "traceback": _traceback.text(exc),
-    }
-    try:
-        described["exact"] = _failures.pack(exc)
-    except Exception:
-        pass  # the text is enough to fail with
-    if retryable is not None:
-        described["retryable"] = retryable
-    return described

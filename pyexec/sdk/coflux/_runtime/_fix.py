@@ -15,11 +15,10 @@ import traceback
 import types
 from typing import Any
 
-from coflux import _handles, _local, _schedules, _target
+from coflux import _handles, _local, _schedules, _target, _wire
 from coflux._client import _values
 from coflux._package import ROOT
 from coflux._runtime import _loader
-from coflux._serialization import _codec
 from coflux._signatures import _conversion
 
 # The calls that the step has made, by module and name.
@@ -119,7 +118,7 @@ def _run(folder: str) -> tuple[str, Any]:
         _calls.setdefault((call["module"], call["target"]), _Recorded(stored)).batches.append(call)
 
     arguments = _handles.retype(function, [stored.value(value) for value in step["arguments"]])
-    exact = [bool(value.get("exact")) or _codec.is_exact({"references": _formats(value)}) for value in step["arguments"]]
+    exact = [bool(value.get("exact")) or _wire.is_exact({"references": _formats(value)}) for value in step["arguments"]]
     if step["items"]:
         items, settings = arguments
         known = _calls.get((target.module, target.name), _Recorded(stored))

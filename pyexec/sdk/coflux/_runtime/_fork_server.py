@@ -15,16 +15,15 @@ import os
 import sys
 import time
 
-from coflux._runtime import _clone, _fork_safety
 from coflux._channel import Channel, flush_real_streams
+from coflux._runtime import _clone, _fork_safety
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from _socket import socket
     from collections.abc import Callable
     from typing import Any
-
-    from _socket import socket
 
 _CONTROL = 5
 _OWN = 5  # an executor has the descriptors below it
@@ -76,10 +75,9 @@ def _refuse(why: str) -> None:
 
 class _Server:
     def __init__(self, snapshot: str, names: list[str]) -> None:
+        import _socket
         import ctypes
         import gc
-
-        import _socket
 
         from coflux._runtime import _warmup
 

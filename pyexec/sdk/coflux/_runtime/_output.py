@@ -16,13 +16,14 @@ from _thread import RLock
 
 from coflux import _json
 from coflux._code import _import_hooks
-from coflux._context import Context
 from coflux._package import ROOT
 
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from typing import Any, BinaryIO, TextIO
+
+    from coflux._context import Context
 
 # A line without end is cut here.
 LINE_LIMIT = 65536

@@ -8,8 +8,8 @@ import os
 import sys
 import time
 
-from coflux._runtime import _output
 from coflux._channel import flush_real_streams
+from coflux._runtime import _output
 
 TYPE_CHECKING = False
 

@@ -4,9 +4,15 @@ from __future__ import annotations
 
 import traceback
 
-from coflux import _failures
+from coflux import _errors, _failures
 from coflux._code import _snapshot
 from coflux._package import ROOT
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+    from coflux._target import Target
 
 
 
@@ -59,3 +65,24 @@ def _files(exc: BaseException | None, seen: set[int]) -> set[str]:
         files |= _files(exc.__cause__, seen)
         exc = exc.__context__
     return files
+
+
+def describe(exc: BaseException, target: Target[..., Any] | None) -> dict[str, object]:
+    retryable = None
+    if target is not None and target.options.retries is not None:
+        try:
+            retryable = target.options.retries.accepts(exc)  # type: ignore[arg-type]  # also sys.exit and the like
+        except Exception as other:
+            exc = other
+    described: dict[str, object] = {
+        "type": _errors.type_name(exc),
+        "message": _failures.text(exc),
+        "traceback": text(exc),
+    }
+    try:
+        described["exact"] = _failures.pack(exc)
+    except Exception:
+        pass  # the text is enough to fail with
+    if retryable is not None:
+        described["retryable"] = retryable
+    return described

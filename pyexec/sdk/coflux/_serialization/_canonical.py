@@ -13,7 +13,8 @@ import marshal
 import sys
 from types import FunctionType
 
-from coflux._serialization import _encoder, _fragments
+from coflux import _wire
+from coflux._serialization import _fragments
 
 TYPE_CHECKING = False
 
@@ -57,7 +58,7 @@ def key(value: object, pickled: Container[int], paths: EnginePaths | None) -> tu
     """
     walker = _Walker(pickled, paths)
     try:
-        return _encoder.sha256(walker.encode(value)), walker.local
+        return _wire.sha256(walker.encode(value)), walker.local
     except Exception:
         return None
 
@@ -67,7 +68,7 @@ def _node(tag: str, *parts: Any) -> bytes:
 
 
 def _shorten(data: bytes) -> bytes:
-    return data if len(data) <= _INLINE else b"#" + _encoder.sha256(data).encode()
+    return data if len(data) <= _INLINE else b"#" + _wire.sha256(data).encode()
 
 
 def _is_a(kind: type, module: str, name: str) -> bool:
@@ -163,7 +164,7 @@ class _Walker:
         if kind is set or kind is frozenset:
             return _node(kind.__name__, self._set(value))
         if kind is bytes or kind is bytearray:
-            return _node(kind.__name__, _encoder.sha256(value))
+            return _node(kind.__name__, _wire.sha256(value))
         return self._object(value)
 
     def _sequence(self, tag: str, items: list[Any] | tuple[Any, ...]) -> bytes:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import sys
 
 from coflux import _json
-from coflux._serialization._encoder import Encoder, write_file
 from coflux._parameters import DEFAULT
+from coflux._serialization._encoder import Encoder
+from coflux._wire import is_exact, moment, plain, write_file
 
 TYPE_CHECKING = False
 
@@ -75,24 +76,9 @@ def deserialize(value: dict[str, Any] | None) -> Any:
     if is_exact(value):
         from coflux._serialization import _fragments
 
-        return _fragments.decode_exact(value, references, notes_in(plain(value)))
+        notes = notes_in(plain(value))
+        return _fragments.decode_exact(value, references, notes, lambda index: decode(notes.get(index) or {"type": "ref", "index": index}, references))
     return decode(plain(value), references)
-
-
-def is_exact(value: dict[str, Any]) -> bool:
-    """Whether a value lies beside its JSON as Python has pickled it."""
-    references = value.get("references") or [[]]
-    return "exact" in value or references[-1][:2] == ["fragment", "exact"]
-
-
-def plain(value: dict[str, Any] | None) -> Any:
-    """The JSON of a wire value as it is."""
-    if value is None or value.get("type") not in ("inline", "file"):
-        return None
-    if value["type"] == "inline":
-        return value.get("value")
-    with open(value["path"], "rb") as file:
-        return _json.loads(file.read())
 
 
 def notes_in(value: Any) -> dict[int, dict[str, Any]]:
@@ -148,20 +134,6 @@ def _ref(value: dict[str, Any], references: References) -> Any:
 
         return _files.fetch(asset)
     raise TypeError(f"a reference of kind {kind} is not known to this version of the package")
-
-
-def moment(value: Any, kind: Any) -> Any:
-    """The date, time or datetime that a text stands for, if that is what is wanted."""
-    if kind not in _moments() or not isinstance(value, str):
-        return value
-    if value.endswith("Z"):  # Python 3.10 does not know it
-        value = value[:-1] + "+00:00"
-    return kind.fromisoformat(value)
-
-
-def _moments() -> tuple[type, ...]:
-    datetime = sys.modules.get("datetime")
-    return () if datetime is None else (datetime.datetime, datetime.date, datetime.time)
 
 
 def _moment(value: dict[str, Any], references: References) -> Any:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import os
 import sys
-from itertools import count
 
 from coflux import _json
+from coflux._wire import Unpicklable, ordered, sha256, write_file
 
 TYPE_CHECKING = False
 
@@ -15,8 +15,6 @@ if TYPE_CHECKING:
     from typing import Any, TypeAlias
 
     References: TypeAlias = list[list[Any]]
-
-_files = count(1)
 
 # A value with more fragments than MANY that are smaller than SMALL bytes is pickled as a whole.
 MANY, SMALL = 32, 4096
@@ -32,10 +30,6 @@ TABLES = ("pandas", "polars", "pyarrow")
 
 # Up to this size, the JSON of a model is sent for people to read.
 SHOWN = 16384
-
-
-class Unpicklable(Exception):
-    """Says what a value is that cannot be passed on, and what to write instead."""
 
 
 class Large(Exception):
@@ -417,32 +411,3 @@ def _readable(value: Any) -> object:
         return value
     large = any(isinstance(part, (str, list, dict, tuple, set, frozenset)) and len(part) > SHOWN for part in shown.values())
     return value if large else shown
-
-
-def ordered(values: Iterable[Any]) -> list[Any]:
-    """Equal sets, or the keys of equal dicts, in the same order; texts in the order in which the engine sorts them."""
-    return sorted(values, key=None if set(map(type, values)) == {str} else repr)
-
-
-def sha256(data: bytes | bytearray) -> str:
-    """The hex digest. Importing hashlib takes a millisecond, which pays off only for large data."""
-    name = "_sha2" if sys.version_info >= (3, 12) else "_sha256"
-    try:
-        module = __import__("hashlib" if len(data) > 1 << 18 or "hashlib" in sys.modules else name)
-    except ImportError:
-        module = __import__("hashlib")
-    return str(module.sha256(data).hexdigest())
-
-
-def write_file(data: bytes | bytearray, directory: str, suffix: str) -> str:
-    """A new file that the engine takes over when it is sent."""
-    if not os.path.isdir(directory):  # it is made for the first one
-        os.makedirs(directory, 0o700, exist_ok=True)
-    path = os.path.join(directory, f"coflux_{os.getpid()}_{next(_files)}_{os.urandom(4).hex()}{suffix}")
-    with open(path, "xb", opener=_private) as file:
-        file.write(data)
-    return path
-
-
-def _private(path: str, flags: int) -> int:
-    return os.open(path, flags, 0o600)

@@ -8,12 +8,17 @@ import io
 import pickle
 import sys
 from _operator import getitem
-from collections.abc import Callable, Sequence
-from typing import Any
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
 
-from coflux import _failures, _json
+from coflux import _failures, _json, _wire
 from coflux._package import MOVED
-from coflux._serialization import _codec, _encoder
+
+if TYPE_CHECKING:
+    from coflux._serialization._encoder import Encoder
+
+# Returns the value of the reference with an index.
+Resolver = Callable[[int], Any]
 
 
 # A value as it is, beside its JSON: up to this size within the message, above it in a file.
@@ -39,11 +44,11 @@ _INSTEAD = {
 }
 
 
-def unpicklable(value: Any, exc: Exception) -> _encoder.Unpicklable:
+def unpicklable(value: Any, exc: Exception) -> _wire.Unpicklable:
     kind = type(value).__name__
     base = next((base.__name__ for base in (dict, list, tuple) if isinstance(value, base) and type(value) is not base), None)
     instead = _INSTEAD["type"] if "<locals>" in type(value).__qualname__ else _INSTEAD.get(kind) or f"it cannot be pickled ({exc})" + (f"; use {base}(...)" if base else "")
-    return _encoder.Unpicklable(f"{'an' if kind[0] in 'aeiouAEIOU' else 'a'} {kind}, which cannot leave its process: {instead}")
+    return _wire.Unpicklable(f"{'an' if kind[0] in 'aeiouAEIOU' else 'a'} {kind}, which cannot leave its process: {instead}")
 
 
 class _Names:
@@ -106,9 +111,9 @@ class _Alike(Pickler):
         if kind not in _PLAIN:
             self.plain = False
         if kind is dict:
-            return [part for key in _encoder.ordered(obj) for part in (key, obj[key])]
+            return [part for key in _wire.ordered(obj) for part in (key, obj[key])]
         if kind is set or kind is frozenset:
-            return [kind.__name__, _encoder.ordered(obj)]
+            return [kind.__name__, _wire.ordered(obj)]
         if kind.__eq__ is not object.__eq__:
             return None
         if id(obj) in self.seen:
@@ -140,7 +145,7 @@ class _Exact(Pickler):
         return found[0]
 
 
-def add_exact(wire: dict[str, Any], value: Any, encoder: _encoder.Encoder) -> None:
+def add_exact(wire: dict[str, Any], value: Any, encoder: Encoder) -> None:
     """Puts a value of which the JSON does not say all beside that JSON."""
     out = io.BytesIO()
     pickler = _Exact(out)
@@ -153,7 +158,7 @@ def add_exact(wire: dict[str, Any], value: Any, encoder: _encoder.Encoder) -> No
     if len(data) <= EXACT_LIMIT:
         wire["exact"] = binascii.b2a_base64(data, newline=False).decode()
         return
-    path = _encoder.write_file(data, encoder.directory, ".pickle")
+    path = _wire.write_file(data, encoder.directory, ".pickle")
     encoder.references.append(["fragment", "exact", path, len(data), {"type": type(value).__name__}])
 
 
@@ -175,8 +180,7 @@ def beside_json(value: Any) -> bytes:
 class _Reader(pickle.Unpickler):
     """Reads what any supported version of Python has written."""
 
-    references: list[list[Any]] = []
-    notes: dict[int, dict[str, Any]] = {}  # the JSON of references that says more about them
+    resolve: Resolver | None = None
 
     def find_class(self, module: str, name: str) -> Any:
         if module == "pathlib._local":  # its name in Python 3.13
@@ -184,20 +188,20 @@ class _Reader(pickle.Unpickler):
         return super().find_class(MOVED.get((module, name), module), name)
 
     def persistent_load(self, index: int) -> Any:
-        return _codec.decode(self.notes.get(index) or {"type": "ref", "index": index}, self.references)
+        return None if self.resolve is None else self.resolve(index)
 
 
-def decode_exact(value: dict[str, Any], references: list[list[Any]], notes: dict[int, dict[str, Any]]) -> Any:
+def decode_exact(value: dict[str, Any], references: list[list[Any]], notes: dict[int, dict[str, Any]], resolve: Resolver) -> Any:
     """The value that was put beside its JSON."""
     if "exact" in value:
-        return _load(binascii.a2b_base64(value["exact"]), references, notes=notes)
+        return _load(binascii.a2b_base64(value["exact"]), resolve=resolve)
     made = (notes.get(len(references) - 1) or {}).get("made")
-    return decode("pickle", references[-1][2], references[-1][4] or {}, references, made, notes)
+    return decode("pickle", references[-1][2], references[-1][4] or {}, made, resolve)
 
 
-def _load(data: bytes, references: list[list[Any]], kind: str = "", notes: dict[int, dict[str, Any]] | None = None) -> Any:
+def _load(data: bytes, kind: str = "", resolve: Resolver | None = None) -> Any:
     reader = _Reader(io.BytesIO(data))
-    reader.references, reader.notes = references, notes or {}
+    reader.resolve = resolve
     try:
         return reader.load()
     except Exception as exc:
@@ -211,18 +215,18 @@ def pickled(value: Any, directory: str, named: Callable[[Any], Any] | None = Non
         data = _dumps(value, named)
     except Exception as exc:
         raise unpicklable(value, exc) from exc
-    return "pickle", _encoder.write_file(data, directory, ".pickle"), {"type": type(value).__name__}
+    return "pickle", _wire.write_file(data, directory, ".pickle"), {"type": type(value).__name__}
 
 
 def copied(value: Any) -> tuple[Any, int]:
     """The value as another process would get it, and how many bytes it takes on the way."""
     data = _dumps(value)
-    return _load(data, []), len(data)
+    return _load(data), len(data)
 
 
 def decode(
-    format: str, path: str | None, metadata: dict[str, Any], references: Sequence[list[Any]] = (), made: list[Any] | None = None,
-    notes: dict[int, dict[str, Any]] | None = None,
+    format: str, path: str | None, metadata: dict[str, Any], made: list[Any] | None = None,
+    resolve: Resolver | None = None,
 ) -> Any:  # fmt: skip
     """The value of a fragment; None for one without a file or of an unknown format. made is what _versions says of it."""
     if not path or format not in ("bytes", "pickle", "json", "parquet"):
@@ -238,10 +242,10 @@ def decode(
     if format == "pickle":
         kind = str(metadata.get("type") or "")
         if not made:
-            return _load(data, list(references), kind, notes)
+            return _load(data, kind, resolve)
         from coflux._serialization import _package_versions
 
-        return _package_versions.read(lambda: _load(data, list(references), kind, notes), made, kind)
+        return _package_versions.read(lambda: _load(data, kind, resolve), made, kind)
     if metadata.get("model"):
         return _resolve(metadata["model"]).model_validate_json(data)
     return _json.loads(data)
@@ -277,5 +281,5 @@ def decode_legacy(value: dict[str, Any]) -> Any:
         return decode(format, value["path"], metadata)
     if format == "pydantic":
         model = _resolve(f"{metadata.get('model_module')}.{metadata.get('model_class')}")
-        return model.model_validate(_codec.plain(value))
+        return model.model_validate(_wire.plain(value))
     raise ValueError(f"Unknown format '{format}'")

@@ -10,7 +10,15 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from coflux._sheets._table import MAX_HEADING_ROW, Headings, Table, listed, normalize, quote, row_numbers
+from coflux._sheets._table import (
+    MAX_HEADING_ROW,
+    Headings,
+    Table,
+    listed,
+    normalize,
+    quote,
+    row_numbers,
+)
 from coflux._sheets._xlsx import UNCALCULATED, Cells, ErrorCell, Merge, Sheet, Unreadable, Workbook
 
 _RECALCULATE = "open the file in a spreadsheet program, recalculate it and save it"

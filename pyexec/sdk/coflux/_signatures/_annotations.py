@@ -5,17 +5,16 @@ from __future__ import annotations
 import sys
 import typing
 
-from coflux._handles import Input
 from coflux._parameters import Parameters, unwrapped
 
 
-def input_models(fn: typing.Any) -> dict[int, typing.Any]:
+def aliases_of(fn: typing.Any, generic: type) -> dict[int, typing.Any]:
     """The parameters annotated with Input[Model] (perhaps as one of several types), by their place in the arguments."""
     fn = unwrapped(fn)
     annotations = _raw(fn)
     found = {}
     for index, name in enumerate(Parameters(fn).kinds):
-        alias = _input(_evaluated(annotations.get(name), fn))
+        alias = _alias(_evaluated(annotations.get(name), fn), generic)
         if alias is not None:
             found[index] = alias
     return found
@@ -39,12 +38,12 @@ def _evaluated(annotation: object, fn: typing.Any) -> object:
         return None  # it names something that only type checkers see
 
 
-def _input(annotation: typing.Any) -> typing.Any:
+def _alias(annotation: typing.Any, generic: type) -> typing.Any:
     """The alias Input[Model] in an annotation, if there is one."""
-    if typing.get_origin(annotation) is Input:
+    if typing.get_origin(annotation) is generic:
         return annotation
     for part in typing.get_args(annotation):
-        found = _input(part)
+        found = _alias(part, generic)
         if found is not None:
             return found
     return None

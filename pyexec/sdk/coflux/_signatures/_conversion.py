@@ -13,9 +13,9 @@ import typing
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from coflux._serialization import _codec
-from coflux._signatures._annotations import _evaluated, _raw
+from coflux import _wire
 from coflux._parameters import _OTHERS, _REST, DEFAULT, Parameters, unwrapped
+from coflux._signatures._annotations import _evaluated, _raw
 
 _CONTAINERS: dict[Any, Callable[[Any], Any]] = {
     list: list, set: set, frozenset: frozenset, collections.abc.Sequence: list, collections.abc.Iterable: list,
@@ -117,7 +117,7 @@ def _instance(value: Any, kind: type[Any]) -> Any:
             return kind(*(_value(item, files.get(name)) for name, item in zip(kind._fields, value)), *value[len(kind._fields) :])
     if isinstance(value, str):
         if kind in _of("datetime", "datetime", "date", "time"):
-            return _codec.moment(value, kind)
+            return _wire.moment(value, kind)
         if _is(kind, "pathlib", "PurePath") or kind in (*_of("decimal", "Decimal"), *_of("uuid", "UUID")):
             return kind(value)
     if type(value) in (int, float):

@@ -14,9 +14,9 @@ import types
 import typing
 from typing import Any
 
+from coflux._parameters import _OTHERS, _REST, Parameters, unwrapped
 from coflux._signatures import _constraints
 from coflux._signatures._annotations import _evaluated, _raw
-from coflux._parameters import _OTHERS, _REST, Parameters, unwrapped
 
 _Schema = dict[str, Any]
 

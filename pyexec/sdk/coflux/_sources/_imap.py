@@ -21,10 +21,11 @@ import unicodedata
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from coflux._sources import _mime
 from coflux._logs import log_warning
-from coflux._sources._mail import Account, Mail
+from coflux._mail import Mail
 from coflux._skipped import Skipped
+from coflux._sources import _mime
+from coflux._sources._mail_account import Account
 
 # A poll stops once it has this many files or bytes. The next one continues there.
 MAX_FILES, MAX_BYTES = 300, 200_000_000

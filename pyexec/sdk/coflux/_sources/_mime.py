@@ -22,7 +22,7 @@ import weakref
 from typing import Any
 
 from coflux._files import File
-from coflux._sources._mail import Mail
+from coflux._mail import Mail
 
 MAX_PARTS, MAX_FILES = 2_000, 200
 

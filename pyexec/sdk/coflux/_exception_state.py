@@ -1,0 +1,103 @@
+"""Takes exceptions apart and rebuilds them, without calling their constructors."""
+
+from __future__ import annotations
+
+import io
+import pickle
+from typing import Any
+
+
+class _Probe(pickle.Pickler):
+    """Finds out whether a value can be pickled. The exceptions in it can."""
+
+    def reducer_override(self, obj: Any) -> Any:
+        return (BaseException, ()) if isinstance(obj, BaseException) else NotImplemented
+
+
+def reduced(exc: BaseException) -> tuple[Any, ...]:
+    """What pickle and copy make an equal exception of. One that came out of another execution becomes one of its own class."""
+    arguments, state = _passed(exc)
+    kind = getattr(type(exc), "_coflux_original", type(exc))
+    if kind.__setattr__ is BaseException.__setattr__:
+        return _revived, (kind, arguments, {}), state
+    return _revived, (kind, arguments, state)  # a frozen one
+
+
+def _revived(kind: type[BaseException], arguments: tuple[Any, ...], attributes: dict[str, Any]) -> BaseException:
+    made = revive(kind, arguments, attributes)
+    if made is None:
+        raise TypeError(f"{kind.__qualname__} cannot be made of {arguments!r}")
+    return made
+
+
+# Stored pickles refer to it as coflux._failures._revived.
+_revived.__module__ = "coflux._failures"
+
+
+def _passed(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """The arguments and attributes that other processes can have, and the cause."""
+    arguments, attributes = parts(exc)
+    state = {name: value for name, value in attributes.items() if _passes(value)}
+    if exc.__cause__ is not None:
+        state["__cause__"] = exc.__cause__
+    return tuple(value if _passes(value) else _cut(repr(value), 200) for value in arguments), state
+
+
+def _passes(value: Any) -> bool:
+    try:
+        if not isinstance(value, (str, int)):
+            _Probe(io.BytesIO(), 4).dump(value)
+    except Exception:
+        return False
+    return True
+
+
+def parts(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    reduced: Any = _built_in(type(exc)).__reduce__(exc)
+    state = dict(reduced[2]) if len(reduced) > 2 and reduced[2] else {}
+    state.pop("_coflux_message", None)
+    return tuple(reduced[1]), state
+
+
+def _cut(value: Any, limit: int) -> Any:
+    if len(value) <= limit:
+        return value
+    gap = f" ... ({len(value) - limit} left out) ... "
+    return value[: limit // 2] + (gap if isinstance(value, str) else gap.encode()) + value[-limit // 2 :]
+
+
+def revive(kind: type[BaseException], arguments: tuple[Any, ...], attributes: dict[str, Any]) -> BaseException | None:
+    """An exception with these contents; its own __init__, which may want other arguments, is not called."""
+    built_in: Any = _built_in(kind)
+    try:
+        made = _new(built_in, kind, arguments)
+        try:
+            built_in.__init__(made, *arguments)
+        except TypeError:  # UnicodeDecodeError, for example, without its arguments
+            pass
+    except Exception:
+        return None
+    if not made.args:
+        attributes = {"args": arguments, **attributes}
+    for name, value in attributes.items():
+        try:
+            BaseException.__setattr__(made, name, value)  # frozen dataclasses refuse setattr
+        except Exception:
+            pass  # a property
+    return made
+
+
+def _new(built_in: Any, kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
+    try:
+        return built_in.__new__(kind, *arguments)  # type: ignore[no-any-return]
+    except TypeError:  # of several built-in classes Python wants the first one, unless another has more fields
+        return Exception.__new__(kind, *arguments)
+
+
+def _built_in(kind: type) -> Any:
+    """The class that keeps the contents of an exception, some of them in places that only it knows."""
+    for base in kind.__mro__:
+        if base.__module__ == "builtins" and issubclass(base, BaseException) and "_coflux_original" not in vars(base):
+            if base is not Exception:  # which may stand before another one
+                return base
+    return BaseException

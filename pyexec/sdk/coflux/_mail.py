@@ -1,0 +1,39 @@
+"""Mail, the value that new_mail passes to a workflow."""
+
+from __future__ import annotations
+
+import datetime
+from dataclasses import dataclass, field
+
+from coflux._files import File
+
+
+@dataclass(kw_only=True)
+class Mail:
+    """A mail, as `new_mail` passes it to a workflow. Headers that the mail lacks are empty.
+
+    sender: the address in From, such as "ada@example.com". Anybody can write any address there.
+    sender_name: the name in From.
+    to: the addresses in To.
+    subject: the subject.
+    date: the Date header, or else when the server received the mail. It has a time zone.
+    message_id: the Message-ID header.
+    attachments: the attached files, including those of forwarded mails. Their names are distinct
+        and safe to use as file names.
+    inline_images: the images that the HTML body displays, such as logos and pasted photos.
+    text: the plain text body.
+    html: the HTML body.
+    eml: the whole mail as the server has it, for other headers or for an archive.
+    """
+
+    sender: str = ""
+    sender_name: str = field(default="", repr=False)
+    to: list[str] = field(default_factory=list, repr=False)
+    subject: str = ""
+    date: datetime.datetime = field(default_factory=lambda: datetime.datetime.now(datetime.timezone.utc))
+    message_id: str = field(default="", repr=False)
+    attachments: list[File] = field(default_factory=list)
+    inline_images: list[File] = field(default_factory=list)
+    text: str = field(default="", repr=False)
+    html: str = field(default="", repr=False)
+    eml: File | None = None
