@@ -120,7 +120,7 @@ line = _json.dumps({"method": "execute", "params": {
 text, at_once = sys.argv[1], int(sys.argv[2])  # executions have a sys.argv of their own
 work = compile(text, "work", "exec")
 if text != "pass":
-    _warmup.rehearse()
+    _warmup.run()
 gc.collect()
 gc.freeze()
 begin, used, n, running = time.monotonic(), os.times(), 0, 0

@@ -167,7 +167,7 @@ func ownLine(traceback string) (file string, line int) {
 }
 
 // notOwn matches the files of installed packages, of Python's own library and of this package.
-var notOwn = regexp.MustCompile(`/(site|dist)-packages/|/lib/python3[.0-9]*/|/coflux/_[a-z]+\.py$`)
+var notOwn = regexp.MustCompile(`/(site|dist)-packages/|/lib/python3[.0-9]*/|/coflux/(_[a-z]+/)?_[a-z_]+\.py$`)
 
 func lastLine(text string) string {
 	text = strings.TrimSpace(text)

@@ -66,7 +66,7 @@ if TYPE_CHECKING:
     from coflux._triggers import trigger as trigger
 else:
     # What these import would cost every process many milliseconds, so they are imported when they are first used.
-    _LATER = {
+    _LAZY = {
         "Asset": "_assets",
         "AssetEntry": "_assets",
         "AssetMetadata": "_assets",
@@ -100,14 +100,14 @@ else:
     }
 
     def __getattr__(name):
-        if name not in _LATER:
+        if name not in _LAZY:
             raise AttributeError(f"module 'coflux' has no attribute '{name}'")
-        value = getattr(__import__(f"coflux.{_LATER[name]}", fromlist=["_"]), name)
+        value = getattr(__import__(f"coflux.{_LAZY[name]}", fromlist=["_"]), name)
         globals()[name] = value
         return value
 
     def __dir__():
-        return sorted(set(globals()) | set(_LATER))
+        return sorted(set(globals()) | set(_LAZY))
 
 
 def _local_context() -> "Local":

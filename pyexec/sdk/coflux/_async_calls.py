@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 
-def gives_to_asyncio(frame: FrameType) -> bool:
+def passes_to_asyncio(frame: FrameType) -> bool:
     """Whether the frame is at a call whose value goes to a function of asyncio, as in asyncio.run(main())."""
     if not {"run", "run_until_complete"} & {*frame.f_code.co_names, *frame.f_code.co_varnames}:
         return False
@@ -44,7 +44,7 @@ def _loaded(frame: FrameType, code: list[Instruction]) -> Any:
     return None
 
 
-def within(frame: FrameType | None, call: CodeType) -> bool:
+def is_sync_caller(frame: FrameType | None, call: CodeType) -> bool:
     """Whether the function that the code calls is not async, although an event loop runs: so it cannot await anything."""
     while frame is not None and not frame.f_code.co_flags & 0x280:  # inspect.CO_COROUTINE | CO_ASYNC_GENERATOR
         if frame.f_code is call:

@@ -19,13 +19,13 @@ from typing import IO, Any
 from coflux import _context
 
 _RLIMIT_LOCKS = 10
-_OF_EXECUTION = (1 << 32) - 1  # the bits that say which execution it is
+_EXECUTION_MASK = (1 << 32) - 1  # the bits that say which execution it is
 
 
 def run(command: list[str], **options: Any) -> tuple[int, str]:
     """Gives the exit status of a command, and in a run the last line of its stderr. Its output goes where that of this process goes."""
     mark = resource.getrlimit(_RLIMIT_LOCKS)[0]
-    if not _context.active() or mark <= _OF_EXECUTION:  # nothing ends what is left
+    if not _context.active() or mark <= _EXECUTION_MASK:  # nothing ends what is left
         return subprocess.run(command, check=False, **options).returncode, ""
     cancelled = threading.Event()
     process = None
@@ -53,7 +53,7 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
             reader = subprocess.Popen(["/bin/cat"], stdin=output, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
             readers.add(reader.pid)
     last = copies[-1][0].tail.decode(errors="replace").strip().rpartition("\n")[2].rpartition("\r")[2]
-    names = ", ".join(name for pid, name in _left(mark).items() if pid not in readers)
+    names = ", ".join(name for pid, name in _marked_processes(mark).items() if pid not in readers)
     if resource.getrlimit(resource.RLIMIT_DATA)[0] != resource.RLIM_INFINITY:  # they are in a control group that ends with the execution
         if names:
             print("ended in the background, because the node limits the memory of executions:", names)
@@ -61,15 +61,15 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
     if names:
         print("still running in the background:", names)
     for _ in range(100):  # they may start others meanwhile
-        for pid in (left := _left(mark)):
+        for pid in (left := _marked_processes(mark)):
             with contextlib.suppress(OSError):
-                resource.prlimit(pid, _RLIMIT_LOCKS, (mark & ~_OF_EXECUTION, resource.prlimit(pid, _RLIMIT_LOCKS)[1]))
+                resource.prlimit(pid, _RLIMIT_LOCKS, (mark & ~_EXECUTION_MASK, resource.prlimit(pid, _RLIMIT_LOCKS)[1]))
         if not left:
             break
     return status, last
 
 
-def _left(mark: int) -> dict[int, str]:
+def _marked_processes(mark: int) -> dict[int, str]:
     """The names of the other processes that have a mark."""
     found = {}
     for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):

@@ -47,16 +47,16 @@ class Channel:
         self._out = write_fd
         self._write = RLock()
         self._writing = False
-        self._later: list[bytes] = []
+        self._deferred: list[bytes] = []
         self._state = allocate_lock()
         self._reading = False
-        self._sleepers: list[LockType] = []
+        self._waiters: list[LockType] = []
         self._replies: dict[Any, dict[str, Any]] = {}
-        self._awaited: dict[int, list[Callable[[], None]]] = {}  # by request: what the reader calls when the reply is there
-        self._attended = False  # a thread of our own reads or sleeps until none of them is left
+        self._callbacks: dict[int, list[Callable[[], None]]] = {}  # by request: what the reader calls when the reply is there
+        self._has_reader_thread = False  # a thread of our own reads or sleeps until none of them is left
         self._last = 0
         self._answered = 0  # how many requests were
-        self.heard: Callable[[str, dict[str, Any]], None] | None = None  # takes messages that answer nothing
+        self.on_notification: Callable[[str, dict[str, Any]], None] | None = None  # takes messages that answer nothing
         self.pid = os.getpid()
 
     @classmethod
@@ -82,7 +82,7 @@ class Channel:
         """Closes what is read from; the other descriptor is the caller's."""
         self._in.close()
 
-    def say(self, line: bytes) -> None:
+    def send_raw(self, line: bytes) -> None:
         """Sends a line that is ready, before anything else is sent."""
         self._write_all(line)
 
@@ -102,9 +102,9 @@ class Channel:
         """The id that the next request gets."""
         return self._last + 1
 
-    def is_quiet(self) -> bool:
+    def is_idle(self) -> bool:
         """Whether the engine has nothing more to say: all requests were answered, and there were no streams."""
-        return self._answered == self._last and self.heard is None
+        return self._answered == self._last and self.on_notification is None
 
     def wait(self, number: int) -> object:
         """The result of the request; replies to others that arrive meanwhile are kept."""
@@ -114,52 +114,52 @@ class Channel:
             raise RequestFailed(reply["error"].get("code", "error"), reply["error"].get("message", ""))
         return reply.get("result")
 
-    def notice(self, number: int, there: Callable[[], None]) -> None:
+    def on_reply(self, number: int, callback: Callable[[], None]) -> None:
         """Has there called, on any thread, once wait(number) does not block any more. Event loops wait in this way."""
         with self._state:
             now = number in self._replies
             if not now:
-                self._awaited.setdefault(number, []).append(there)
-            begin = not now and not self._attended
-            self._attended = self._attended or begin
+                self._callbacks.setdefault(number, []).append(callback)
+            begin = not now and not self._has_reader_thread
+            self._has_reader_thread = self._has_reader_thread or begin
         if now:
-            there()
+            callback()
         elif begin:
-            start_new_thread(self._attend, ())
+            start_new_thread(self._read_in_background, ())
 
-    def _attend(self) -> None:
+    def _read_in_background(self) -> None:
         try:
-            self.until(self._all_noticed)
+            self.until(self._all_notified)
         except RuntimeError:  # the stream has ended, and wait() says so to each of them
             with self._state:
-                self._attended = False
-                left, self._awaited = self._awaited, {}
+                self._has_reader_thread = False
+                left, self._callbacks = self._callbacks, {}
             for calls in left.values():
-                for there in calls:
-                    there()
+                for callback in calls:
+                    callback()
 
-    def _all_noticed(self) -> bool:
-        self._attended = bool(self._awaited)
-        return not self._attended
+    def _all_notified(self) -> bool:
+        self._has_reader_thread = bool(self._callbacks)
+        return not self._has_reader_thread
 
     def until(self, done: Callable[[], bool]) -> None:
         """Reads what comes, or sleeps while another thread reads, until done() holds. That is called between two messages."""
         while True:
-            sleeper = None
+            waiter = None
             with self._state:
                 if done():
                     return
                 if self._reading:
-                    sleeper = allocate_lock()
-                    sleeper.acquire()
-                    self._sleepers.append(sleeper)
+                    waiter = allocate_lock()
+                    waiter.acquire()
+                    self._waiters.append(waiter)
                 self._reading = True
-            if sleeper is not None:
-                sleeper.acquire()
+            if waiter is not None:
+                waiter.acquire()
             elif not self._read():
                 raise Disconnected
 
-    def hear(self) -> None:
+    def read_pending(self) -> None:
         """Takes a message in if there is one, for a thread that never waits."""
         with self._state:
             if self._reading or not _ready(self._in.fileno()):
@@ -181,20 +181,20 @@ class Channel:
         finally:
             with self._state:
                 self._reading = False
-                sleepers, self._sleepers = self._sleepers, []
+                waiters, self._waiters = self._waiters, []
                 if line:
                     reply = _json.loads(line)
                     if "id" in reply:
                         self._answered += 1
                         self._replies[reply["id"]] = reply
-                        calls = self._awaited.pop(reply["id"], calls)
-                    elif self.heard is not None:
-                        self.heard(reply["method"], reply["params"])
-                for sleeper in sleepers:
-                    sleeper.release()
-            for there in calls:
-                there()
-        if line and "id" not in reply and self.heard is None:
+                        calls = self._callbacks.pop(reply["id"], calls)
+                    elif self.on_notification is not None:
+                        self.on_notification(reply["method"], reply["params"])
+                for waiter in waiters:
+                    waiter.release()
+            for callback in calls:
+                callback()
+        if line and "id" not in reply and self.on_notification is None:
             raise RuntimeError("Unexpected message while waiting for response")
         return bool(line)
 
@@ -213,13 +213,13 @@ class Channel:
     def _write_line(self, message: dict[str, object]) -> None:
         line = _json.dumps(message) + b"\n"
         if self._writing:
-            self._later.append(line)
+            self._deferred.append(line)
             return
         self._writing = True
         try:
             self._write_all(line)
-            while self._later:
-                self._write_all(self._later.pop(0))
+            while self._deferred:
+                self._write_all(self._deferred.pop(0))
         finally:
             self._writing = False
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from coflux._durable._iterations import Event
 
 
-class _Known:
+class _Decoded:
     """The value of a checkpoint as this process has it."""
 
     __slots__ = ("value",)
@@ -58,7 +58,7 @@ class Checkpoint(Generic[T]):
 
     def get(self) -> T:
         """The value, or the default if nothing is set."""
-        return _read(self._known(), self._name, self._default)  # type: ignore[no-any-return]
+        return _read(self._values_for_read(), self._name, self._default)  # type: ignore[no-any-return]
 
     def set(self, value: T) -> None:
         """Keeps a value. Changes that are made to the object afterwards are not kept.
@@ -69,7 +69,7 @@ class Checkpoint(Generic[T]):
         if _context.active():
             sent = _context.current().serialize(value, f"the checkpoint {self._name!r} was given")
             _change(values, self._name, sent, value, self._default)
-        values[self._name] = _Known(value)
+        values[self._name] = _Decoded(value)
 
     def update(self, change: Callable[[T], T]) -> T:
         """Sets and returns what the function makes of the present value.
@@ -90,9 +90,9 @@ class Checkpoint(Generic[T]):
 
     def is_set(self) -> bool:
         """Whether there is a value."""
-        return self._name in self._known()
+        return self._name in self._values_for_read()
 
-    def _known(self) -> dict[str, Any]:
+    def _values_for_read(self) -> dict[str, Any]:
         """Returns _values() for a read, which may decide what a resumed function skips."""
         values, history = _values(), _context.current().history
         if history is not None:
@@ -113,7 +113,7 @@ def flush() -> None:
     """
     _values()
     if _context.active():
-        for cursor in _working.get(get_ident(), ()):
+        for cursor in _active_cursors.get(get_ident(), ()):
             if cursor.belongs():
                 cursor.send({})
         _context.current().ask("flush", {})
@@ -128,7 +128,7 @@ def store(name: str, value: Any) -> None:
     """Keeps the value of a checkpoint of this package itself. It is committed when this returns, also inside of a loop over a stream."""
     values, context = _values(), _context.current()
     _send({name: context.serialize(value)})
-    values[name] = _Known(value)
+    values[name] = _Decoded(value)
     context.ask("flush", {})
 
 
@@ -151,17 +151,17 @@ class Cursor:
 
     def begin(self) -> None:
         """An item is worked on."""
-        _working.setdefault(self._thread, []).append(self)
+        _active_cursors.setdefault(self._thread, []).append(self)
         if self._context.history is not None:
-            self._events = self._context.history.get_turns().collect(self)
+            self._events = self._context.history.get_iterations().collect(self)
 
     def finish(self) -> None:
         """The loop asks for the next item."""
         if self._end():
             self.done += 1
             history = self._context.history
-            self.send({self._name: self._context.serialize(self.done)}, None if history is None else history.get_turns().finish(self._events))
-            self._context.checkpoints[self._name] = _Known(self.done)
+            self.send({self._name: self._context.serialize(self.done)}, None if history is None else history.get_iterations().finish(self._events))
+            self._context.checkpoints[self._name] = _Decoded(self.done)
 
     def drop(self) -> None:
         """The loop has ended with the item."""
@@ -172,12 +172,12 @@ class Cursor:
                     self._context.checkpoints[name] = known
 
     def _end(self) -> bool:
-        working = _working.get(self._thread, [])
-        if self not in working:
+        cursors = _active_cursors.get(self._thread, [])
+        if self not in cursors:
             return False
-        working.remove(self)
+        cursors.remove(self)
         if self._context.history is not None:
-            self._context.history.get_turns().stop_collecting(self)
+            self._context.history.get_iterations().stop_collecting(self)
         return True
 
     def belongs(self) -> bool:
@@ -193,14 +193,14 @@ class Cursor:
         self._changes, self._before = {}, {}
 
 
-_working: dict[int, list[Cursor]] = {}  # by thread, the innermost loop last
+_active_cursors: dict[int, list[Cursor]] = {}  # by thread, the innermost loop last
 
 
 def _change(values: dict[str, Any], name: str, sent: dict[str, object] | None, value: object, default: object) -> None:
     """Sends a change, or has the loop send it in which it is made. sent is None for a reset."""
-    working, history = _working.get(get_ident()), _context.current().history
-    if working and working[-1].belongs():
-        working[-1].hold(values, name, sent)
+    cursors, history = _active_cursors.get(get_ident()), _context.current().history
+    if cursors and cursors[-1].belongs():
+        cursors[-1].hold(values, name, sent)
     elif history is None:
         _send({name: sent})
     elif not history.rewinds(name, lambda: _is_same(value, default)):
@@ -238,8 +238,8 @@ def _read(values: dict[str, Any], name: str, default: Any) -> Any:
     found = values.get(name)
     if found is None:
         return default
-    if not isinstance(found, _Known):
-        found = values[name] = _Known(_context.current().deserialize(found))
+    if not isinstance(found, _Decoded):
+        found = values[name] = _Decoded(_context.current().deserialize(found))
     return found.value
 
 
@@ -249,9 +249,9 @@ def _values() -> dict[str, Any]:
     if context is not None:
         if not _context.active():
             raise RuntimeError("checkpoints can only be used in the process of the execution, not in one that it has forked")
-        if not context.speaks():
+        if not context.is_connected():
             raise RuntimeError("the execution has its result, so its checkpoints cannot change any more")
-        context.lonely()
+        context.require_own_step()
         return context.checkpoints
     found = _context.local().checkpoints.get(None)
     if found is None:

@@ -57,10 +57,10 @@ class suspense:
 
     def __enter__(self) -> None:
         _context.current()
-        self._tokens.append(_context.patience.set(self._timeout_ms))
+        self._tokens.append(_context.suspense_timeout_ms.set(self._timeout_ms))
 
     def __exit__(self, *exc_info: object) -> None:
-        _context.patience.reset(self._tokens.pop())
+        _context.suspense_timeout_ms.reset(self._tokens.pop())
 
 
 def suspend(delay: Duration | datetime | None = None) -> NoReturn:
@@ -93,7 +93,7 @@ def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, 
     handles: executions and inputs.
     cancel_remaining: whether to cancel the others that have not ended.
     """
-    handles = _handles.several(handles)
+    handles = _handles.as_list(handles)
     if not handles:
         raise ValueError("select requires at least one handle")
     keys = _handles.keys(handles)
@@ -103,9 +103,9 @@ def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, 
 
         winner = _local.select(handles, cancel_remaining)
     elif (history := _context.current().history) is not None:
-        winner = history.select(keys, _context.patience.get(), cancel_remaining)
+        winner = history.select(keys, _context.suspense_timeout_ms.get(), cancel_remaining)
     else:
-        found = _context.current().select(keys, _context.patience.get(), True, cancel_remaining)
+        found = _context.current().select(keys, _context.suspense_timeout_ms.get(), True, cancel_remaining)
         winner = None if found is None else found[0]
     if winner is None:
         raise TimeoutError("the wait ended without an outcome")
@@ -117,7 +117,7 @@ def cancel(handles: Sequence[Handle[Any]]) -> None:
 
     handles: executions and inputs.
     """
-    handles = _handles.several(handles)
+    handles = _handles.as_list(handles)
     keys = _handles.keys(handles)
     if _context.active():
         _handles.cancel(keys)

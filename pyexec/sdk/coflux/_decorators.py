@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from coflux import _limits, _schedules, _sharing
-from coflux._options import calls_of, milliseconds, secret_names
+from coflux._options import max_calls, milliseconds, secret_names
 from coflux._target import Target
 
 TYPE_CHECKING = False
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
         def __call__(self, *args: O.args, **options: O.kwargs) -> Decorator: ...
 
 
-def _bare(configured: Callable[O, Decorator]) -> Decorators[O]:
+def _optional_parentheses(configured: Callable[O, Decorator]) -> Decorators[O]:
     """Lets the decorator be written without parentheses too."""
     code: Any = getattr(configured, "__code__")
     known = code.co_varnames[: code.co_kwonlyargcount]
@@ -42,7 +42,7 @@ def _bare(configured: Callable[O, Decorator]) -> Decorators[O]:
     def decorator(fn: Any = None, /, **options: Any) -> Any:
         for name in options:
             if name not in known:
-                raise TypeError(_unknown(configured.__name__, name, known))
+                raise TypeError(_unknown_option_message(configured.__name__, name, known))
         return configured(**options) if fn is None else configured(**options)(fn)  # type: ignore[call-arg]
 
     for attribute in ("__module__", "__name__", "__qualname__", "__doc__"):
@@ -54,7 +54,7 @@ def _bare(configured: Callable[O, Decorator]) -> Decorators[O]:
 _NO_CALLER = "same_node is for tasks: a workflow may be submitted, and then it has no caller on whose node it could run"
 
 # Options that people know from other engines.
-_ELSEWHERE = {
+_FOREIGN_OPTIONS = {
     "retry_delay_seconds": "write retries=Retries(3, backoff=(10, 10))",
     "log_prints": "leave it out, as all that is printed is in the log",
     "cache_policy": "write cache=True, or cache=Cache(code=True) to forget results when the code changes",
@@ -62,19 +62,19 @@ _ELSEWHERE = {
 }
 
 
-def _unknown(decorator: str, name: str, known: tuple[str, ...]) -> str:
+def _unknown_option_message(decorator: str, name: str, known: tuple[str, ...]) -> str:
     import difflib
 
     text = f"{decorator}() got an unexpected keyword argument {name!r}"
     if name == "same_node":
         return _NO_CALLER
-    if name in _ELSEWHERE:
-        return f"{text}: {_ELSEWHERE[name]}"
+    if name in _FOREIGN_OPTIONS:
+        return f"{text}: {_FOREIGN_OPTIONS[name]}"
     similar = difflib.get_close_matches(name, known, 1)
     return f"{text}: did you mean {similar[0]}?" if similar else text
 
 
-@_bare
+@_optional_parentheses
 def task(
     *,
     name: str | None = None,
@@ -143,7 +143,7 @@ def task(
     return _decorator("task", name, None, options, limits, linger, secrets, shared=(concurrency, rate), needs=needs, reuse=reuse_process)
 
 
-@_bare
+@_optional_parentheses
 def workflow(
     *,
     name: str | None = None,
@@ -314,7 +314,7 @@ def _decorator(
     strict: bool = False,
 ) -> Decorator:
     groups = _sharing.groups(share)
-    calls = calls_of(reuse)
+    calls = max_calls(reuse)
     bounds, resources = _limits.parse(limits), _limits.resources(needs)
     if "memory" in resources:
         bounds.setdefault("memory", int(resources["memory"]))

@@ -108,7 +108,7 @@ def terminated(status: str, reason: str | None) -> Exception:
     return BY_STATUS[status](f"{exc}: {reason}") if reason else exc
 
 
-def closed(reason: str, error: dict[str, Any] | None = None) -> Exception:
+def stream_closed(reason: str, error: dict[str, Any] | None = None) -> Exception:
     """What the readers of a stream get when it has ended too early, for a reason that is no error of the task's own."""
     if reason == "recurred":
         return StreamSuperseded()

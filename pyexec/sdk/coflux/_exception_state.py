@@ -16,7 +16,7 @@ class _Probe(pickle.Pickler):
 
 def reduced(exc: BaseException) -> tuple[Any, ...]:
     """What pickle and copy make an equal exception of. One that came out of another execution becomes one of its own class."""
-    arguments, state = _passed(exc)
+    arguments, state = _picklable_parts(exc)
     kind = getattr(type(exc), "_coflux_original", type(exc))
     if kind.__setattr__ is BaseException.__setattr__:
         return _revived, (kind, arguments, {}), state
@@ -34,16 +34,16 @@ def _revived(kind: type[BaseException], arguments: tuple[Any, ...], attributes: 
 _revived.__module__ = "coflux._failures"
 
 
-def _passed(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
+def _picklable_parts(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
     """The arguments and attributes that other processes can have, and the cause."""
     arguments, attributes = parts(exc)
-    state = {name: value for name, value in attributes.items() if _passes(value)}
+    state = {name: value for name, value in attributes.items() if _is_picklable(value)}
     if exc.__cause__ is not None:
         state["__cause__"] = exc.__cause__
-    return tuple(value if _passes(value) else _cut(repr(value), 200) for value in arguments), state
+    return tuple(value if _is_picklable(value) else _truncate(repr(value), 200) for value in arguments), state
 
 
-def _passes(value: Any) -> bool:
+def _is_picklable(value: Any) -> bool:
     try:
         if not isinstance(value, (str, int)):
             _Probe(io.BytesIO(), 4).dump(value)
@@ -53,13 +53,13 @@ def _passes(value: Any) -> bool:
 
 
 def parts(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    reduced: Any = _built_in(type(exc)).__reduce__(exc)
+    reduced: Any = _builtin_base(type(exc)).__reduce__(exc)
     state = dict(reduced[2]) if len(reduced) > 2 and reduced[2] else {}
     state.pop("_coflux_message", None)
     return tuple(reduced[1]), state
 
 
-def _cut(value: Any, limit: int) -> Any:
+def _truncate(value: Any, limit: int) -> Any:
     if len(value) <= limit:
         return value
     gap = f" ... ({len(value) - limit} left out) ... "
@@ -68,7 +68,7 @@ def _cut(value: Any, limit: int) -> Any:
 
 def revive(kind: type[BaseException], arguments: tuple[Any, ...], attributes: dict[str, Any]) -> BaseException | None:
     """An exception with these contents; its own __init__, which may want other arguments, is not called."""
-    built_in: Any = _built_in(kind)
+    built_in: Any = _builtin_base(kind)
     try:
         made = _new(built_in, kind, arguments)
         try:
@@ -94,7 +94,7 @@ def _new(built_in: Any, kind: type[BaseException], arguments: tuple[Any, ...]) -
         return Exception.__new__(kind, *arguments)
 
 
-def _built_in(kind: type) -> Any:
+def _builtin_base(kind: type) -> Any:
     """The class that keeps the contents of an exception, some of them in places that only it knows."""
     for base in kind.__mro__:
         if base.__module__ == "builtins" and issubclass(base, BaseException) and "_coflux_original" not in vars(base):

@@ -10,14 +10,14 @@ from types import FunctionType
 from typing import Any
 
 from coflux import _errors
-from coflux._exception_state import _built_in, _cut, _passed, parts, reduced, revive
+from coflux._exception_state import _builtin_base, _truncate, _picklable_parts, parts, reduced, revive
 from coflux._exception_state import _revived as _revived
 
 # Pickle writes a repeated string differently if it is the same object, and keys hash the pickle.
 _revived.__module__ = __name__
 
 # How many bytes the arguments and attributes of an exception may take together, and one text among them.
-LIMIT, TEXT = 8192, 2048
+MAX_STATE_BYTES, MAX_STRING = 8192, 2048
 
 
 # How the views of a dict are made again.
@@ -44,7 +44,7 @@ class RemoteTraceback(Exception):
         return "\n" + self.text.replace('  File "", line 0, in \n    ', "").replace('  File "", line 0, in ', "in ")
 
 
-def put_behind(exc: BaseException, traceback: str) -> None:
+def attach_remote_traceback(exc: BaseException, traceback: str) -> None:
     last, seen = exc, {id(exc)}
     while last.__cause__ is not None and id(last.__cause__) not in seen:
         last = last.__cause__
@@ -54,7 +54,7 @@ def put_behind(exc: BaseException, traceback: str) -> None:
     last.__cause__ = remote
 
 
-def behind(exc: BaseException) -> RemoteTraceback | None:
+def remote_traceback(exc: BaseException) -> RemoteTraceback | None:
     """The traceback in another execution, if the exception came out of one."""
     cause, causes = exc.__cause__, 0
     while cause is not None and not isinstance(cause, RemoteTraceback) and causes < 100:
@@ -70,7 +70,7 @@ class Pickler(pickle.Pickler):
     """
 
     def reducer_override(self, obj: Any) -> Any:
-        if isinstance(obj, BaseException) and not is_foreign(type(obj)):
+        if isinstance(obj, BaseException) and not is_native(type(obj)):
             return reduced(obj)
         if type(obj) is FunctionType:
             from coflux import _functions
@@ -81,12 +81,12 @@ class Pickler(pickle.Pickler):
         return NotImplemented
 
 
-class _Lenient(Pickler):
+class _LenientPickler(Pickler):
     """For what a raised exception carries: those of classes that cannot be imported become ExecutionErrors."""
 
     def reducer_override(self, obj: Any) -> Any:
-        if isinstance(obj, BaseException) and not is_foreign(type(obj)):
-            arguments, state = _passed(obj)
+        if isinstance(obj, BaseException) and not is_native(type(obj)):
+            arguments, state = _picklable_parts(obj)
             if isinstance(obj.__cause__, RemoteTraceback):
                 del state["__cause__"]  # the traceback as a whole has it
             return _nested, (_errors.type_name(obj), text(obj), arguments, {}), state
@@ -95,10 +95,10 @@ class _Lenient(Pickler):
 
 def _has_reducer(kind: Any) -> bool:
     """Whether the class says itself how it is pickled."""
-    return kind.__reduce_ex__ is not object.__reduce_ex__ or kind.__reduce__ is not _built_in(kind).__reduce__
+    return kind.__reduce_ex__ is not object.__reduce_ex__ or kind.__reduce__ is not _builtin_base(kind).__reduce__
 
 
-def is_foreign(kind: type) -> bool:
+def is_native(kind: type) -> bool:
     """Whether the class is written in another language and only it can make its objects, as ValidationError of pydantic."""
     maker = getattr(kind.__new__, "__self__", None)
     return maker is not None and maker.__module__ != "builtins" and _has_reducer(kind)
@@ -113,26 +113,26 @@ def text(exc: BaseException) -> str:
 
 def pack(exc: BaseException) -> str:
     """The arguments and attributes of an exception, as far as they can be passed on."""
-    if is_foreign(type(exc)):
-        return _written(((_Shortened(exc),), {}))
+    if is_native(type(exc)):
+        return _encode(((_Shortened(exc),), {}))
     arguments, attributes = parts(exc)
     if "<locals>" in type(exc).__qualname__:
         attributes[BASES] = _bases(type(exc))
     if exc.__cause__ is not None and not isinstance(exc.__cause__, RemoteTraceback):
         attributes["__cause__"] = exc.__cause__
-    room = LIMIT
+    budget = MAX_STATE_BYTES
     kept: list[Any] = []
     for value in arguments:
-        value, size = _shortened(value, room)
-        kept.append(value if size else _cut(repr(value), 200))  # the others keep their places
-        room -= size
+        value, size = _fit(value, budget)
+        kept.append(value if size else _truncate(repr(value), 200))  # the others keep their places
+        budget -= size
     state = {}
     for name, value in attributes.items():
-        value, size = _shortened(value, room)
+        value, size = _fit(value, budget)
         if size:
             state[name] = value
-            room -= size
-    return _written((tuple(kept), state))
+            budget -= size
+    return _encode((tuple(kept), state))
 
 
 def _bases(kind: type) -> list[str]:
@@ -140,8 +140,8 @@ def _bases(kind: type) -> list[str]:
     return [f"{base.__module__}.{base.__qualname__}" for base in bases if "<locals>" not in base.__qualname__]
 
 
-def _written(contents: tuple[tuple[Any, ...], dict[str, Any]]) -> str:
-    return binascii.b2a_base64(_dumped(contents), newline=False).decode()
+def _encode(contents: tuple[tuple[Any, ...], dict[str, Any]]) -> str:
+    return binascii.b2a_base64(_dumps(contents), newline=False).decode()
 
 
 class _Shortened:
@@ -152,39 +152,39 @@ class _Shortened:
 
     def __reduce__(self) -> tuple[Any, ...]:
         make, arguments, *rest = self._reduced
-        for limit in (TEXT, 256, 32):
-            shorter = _shrunk(arguments, limit)
-            if len(_dumped(shorter)) <= LIMIT:
+        for limit in (MAX_STRING, 256, 32):
+            shorter = _shrink(arguments, limit)
+            if len(_dumps(shorter)) <= MAX_STATE_BYTES:
                 break
         return make, shorter, *rest
 
 
-def _shrunk(value: Any, limit: int) -> Any:
+def _shrink(value: Any, limit: int) -> Any:
     if isinstance(value, (str, bytes)):
-        return _cut(value, limit)
+        return _truncate(value, limit)
     if type(value) is dict:
-        return {key: _shrunk(item, limit) for key, item in value.items()}
+        return {key: _shrink(item, limit) for key, item in value.items()}
     if type(value) is tuple:
-        return tuple(_shrunk(item, limit) for item in value)
+        return tuple(_shrink(item, limit) for item in value)
     if type(value) is list:
-        return [_shrunk(item, limit) for item in value[:limit]]
-    return value if _shortened(value, limit)[1] else _cut(repr(value), limit)
+        return [_shrink(item, limit) for item in value[:limit]]
+    return value if _fit(value, limit)[1] else _truncate(repr(value), limit)
 
 
-def _shortened(value: Any, room: int) -> tuple[Any, int]:
+def _fit(value: Any, budget: int) -> tuple[Any, int]:
     """The value, and its size: 0 if it cannot be passed on or is too large."""
     if isinstance(value, (str, bytes)):
-        value = _cut(value, TEXT)
+        value = _truncate(value, MAX_STRING)
     try:
-        size = len(_dumped(value))
+        size = len(_dumps(value))
     except Exception:
         return value, 0
-    return value, size if size <= room else 0
+    return value, size if size <= budget else 0
 
 
-def _dumped(value: Any) -> bytes:
+def _dumps(value: Any) -> bytes:
     out = io.BytesIO()
-    _Lenient(out, 4).dump(value)
+    _LenientPickler(out, 4).dump(value)
     return out.getvalue()
 
 
@@ -202,7 +202,7 @@ def unpack(packed: str | None, message: str) -> tuple[tuple[Any, ...], dict[str,
         return (message,), {}
 
 
-class _Twin(type):
+class _ProxyMeta(type):
     """The type of classes that stand for another one: they equal it, and calling them makes an object of that class.
 
     `except` has to match both the original class and _errors.ExecutionError, so a raised error is of a class that is derived from both.
@@ -234,14 +234,14 @@ def rebuild(
     error_type: str, error_message: str, packed: str | None = None, traceback: str = "", where: str = ""
 ) -> BaseException:
     """The exception for a remote error: catchable as its own class and, where Python allows both, as ExecutionError."""
-    exc = _rebuilt(error_type, error_message, packed) or _errors.ExecutionError(error_type, error_message)
+    exc = _rebuild_typed(error_type, error_message, packed) or _errors.ExecutionError(error_type, error_message)
     if traceback or where:
         place = f'  File "", line 0, in {where}\n' if where else ""
-        put_behind(exc, place + traceback.removeprefix("Traceback (most recent call last):\n"))
+        attach_remote_traceback(exc, place + traceback.removeprefix("Traceback (most recent call last):\n"))
     return exc
 
 
-def _rebuilt(error_type: str, error_message: str, packed: str | None) -> BaseException | None:
+def _rebuild_typed(error_type: str, error_message: str, packed: str | None) -> BaseException | None:
     arguments, attributes = unpack(packed, error_message)
     bases = attributes.pop(BASES, ())
     original = _errors.resolve(error_type) or next(filter(None, map(_errors.resolve, bases)), None)
@@ -249,7 +249,7 @@ def _rebuilt(error_type: str, error_message: str, packed: str | None) -> BaseExc
         unknown = _errors.ExecutionError(error_type, error_message)
         unknown.__cause__ = attributes.get("__cause__")
         return unknown
-    if len(arguments) == 1 and isinstance(arguments[0], original) and is_foreign(original):
+    if len(arguments) == 1 and isinstance(arguments[0], original) and is_native(original):
         return arguments[0]
     kind = combined(error_type, original)
     made = None if kind is None else revive(kind, arguments, attributes)
@@ -279,7 +279,7 @@ def _combine(error_type: str, original: type[BaseException]) -> type[BaseExcepti
         "error_type": error_type,
         "error_message": _Message(),
     }
-    meta: Any = _Twin if type(original) is type else type("_Twin", (_Twin, type(original)), {})
+    meta: Any = _ProxyMeta if type(original) is type else type("_Twin", (_ProxyMeta, type(original)), {})
     try:
         return meta.__new__(meta, error_type.rpartition(".")[2], (_errors.ExecutionError, original), body)  # type: ignore[no-any-return]
     except TypeError:

@@ -83,37 +83,37 @@ class File(_Path):
         return _rows.rows(self, columns, sheet, hidden, encoding, types or {})
 
     def __reduce__(self) -> tuple[Any, ...]:
-        made = (fetch, (kept(self),)) if keeper.get() else (File, (str(self),))  # copies and sub-processes need the path alone
+        made = (fetch, (to_asset(self),)) if uploader.get() else (File, (str(self),))  # copies and sub-processes need the path alone
         return (*made, {"_origin": self._origin}) if self._origin else made
 
 
 # What makes an asset of a file, while a value is being passed on.
-keeper: contextvars.ContextVar[Callable[[pathlib.Path], Asset] | None] = contextvars.ContextVar("keeper", default=None)
+uploader: contextvars.ContextVar[Callable[[pathlib.Path], Asset] | None] = contextvars.ContextVar("keeper", default=None)
 
 
-def _keep(path: pathlib.Path) -> Asset:
+def _upload(path: pathlib.Path) -> Asset:
     return asset({path.name: path}, name=path.name)
 
 
 @contextlib.contextmanager
-def passing(keep: Callable[[pathlib.Path], Asset] = _keep) -> Iterator[None]:
+def uploading(upload: Callable[[pathlib.Path], Asset] = _upload) -> Iterator[None]:
     """Has files that are pickled meanwhile take their content along."""
-    before = keeper.set(keep)
+    before = uploader.set(upload)
     try:
         yield
     finally:
-        keeper.reset(before)
+        uploader.reset(before)
 
 
-def kept(file: File) -> Asset:
+def to_asset(file: File) -> Asset:
     """The asset with the file as it is now."""
     if not file.is_file():
         raise FileNotFoundError(f"{file.absolute()} is not a file, so it cannot be passed on as a File")
-    keep, now = keeper.get() or _keep, _state(file)
-    if file._kept is not None and file._kept[1] == now and keep is _keep:
+    upload, now = uploader.get() or _upload, _state(file)
+    if file._kept is not None and file._kept[1] == now and upload is _upload:
         return file._kept[0]
-    made = keep(_Path(file))
-    if keep is _keep:
+    made = upload(_Path(file))
+    if upload is _upload:
         file._kept = made, now
     return made
 
@@ -128,7 +128,7 @@ def fetch(source: Asset) -> File:
     if source.metadata.total_count != 1:
         raise ValueError(f"the asset has {source.metadata.total_count} files, and a File is one")
     entry = source.entries[0]
-    directory = tempfile.mkdtemp(prefix=FILE_PREFIX, dir=None if _context.active() else _outside().name)
+    directory = tempfile.mkdtemp(prefix=FILE_PREFIX, dir=None if _context.active() else _local_directory().name)
     file = File(entry._replace(path=entry.path.rpartition("/")[2]).restore(at=directory))
     file._origin = source._origin
     if entry.path == file.name:
@@ -141,25 +141,25 @@ def fetch(source: Asset) -> File:
 
 
 @functools.cache
-def _outside() -> tempfile.TemporaryDirectory[str]:
+def _local_directory() -> tempfile.TemporaryDirectory[str]:
     """Has the files that arrive outside of a run, until the process ends."""
     return tempfile.TemporaryDirectory(prefix="coflux-")
 
 
-def named_in(annotation: Any, seen: set[type] | None = None) -> bool:
+def occurs_in(annotation: Any, seen: set[type] | None = None) -> bool:
     """Whether File is the annotation, or a part of it. seen are the classes that were looked at, as one may contain itself."""
     seen = set() if seen is None else seen
     parts = [*typing.get_args(annotation)]
     if not parts and isinstance(annotation, type) and annotation not in seen:
         seen.add(annotation)
         parts = [*_hints(annotation).values()]
-    return annotation is File or any(named_in(part, seen) for part in parts)
+    return annotation is File or any(occurs_in(part, seen) for part in parts)
 
 
 @functools.cache
 def fields_of(kind: type) -> dict[str, Any]:
     """The annotations of the fields that take files."""
-    return {name: hint for name, hint in _hints(kind).items() if named_in(hint)}
+    return {name: hint for name, hint in _hints(kind).items() if occurs_in(hint)}
 
 
 def _hints(kind: type) -> dict[str, Any]:
@@ -178,16 +178,16 @@ def _hints(kind: type) -> dict[str, Any]:
     return found
 
 
-def endings(notes: Sequence[Any]) -> list[str]:
+def suffixes(metadata: Sequence[Any]) -> list[str]:
     """Those of Annotated[File, ".xlsx", ".csv"]."""
-    return [note.lower() for note in notes if isinstance(note, str) and note.startswith(".")]
+    return [note.lower() for note in metadata if isinstance(note, str) and note.startswith(".")]
 
 
-def check(file: object, notes: Sequence[Any]) -> None:
+def check(file: object, metadata: Sequence[Any]) -> None:
     """Refuses a file that has none of the endings, also in a list or the like."""
-    allowed = endings(notes)
+    allowed = suffixes(metadata)
     if allowed and isinstance(file, (list, tuple, set, frozenset, dict)):
         for each in file.values() if isinstance(file, dict) else file:
-            check(each, notes)
+            check(each, metadata)
     if allowed and isinstance(file, File) and not file.name.lower().endswith(tuple(allowed)):
         raise ValueError(f"the name {file.name} does not end with {' or '.join(allowed)}")

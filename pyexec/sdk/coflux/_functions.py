@@ -21,10 +21,10 @@ def reduced(fn: FunctionType) -> tuple[Any, ...] | None:
         fn.__kwdefaults__,
         dict(vars(fn)),
     )
-    return _made, (sys.version_info[:2], _packed(fn.__code__), *names), state, None, None, _fill
+    return _made, (sys.version_info[:2], _marshal(fn.__code__), *names), state, None, None, _fill
 
 
-def _packed(code: CodeType) -> bytes:
+def _marshal(code: CodeType) -> bytes:
     try:
         return marshal.dumps(code, 2)  # later formats depend on the counts of references, but equal functions have to be pickled alike
     except ValueError:  # Python 3.14 keeps slices in the code, which format 2 does not have

@@ -36,7 +36,7 @@ class Handle(Generic[T_co]):
     def result(self) -> T_co:
         """Waits for the end, and returns the value or raises what the execution ended with."""
         context = _context.current()
-        found = context.select([self._key], _context.patience.get(), True)
+        found = context.select([self._key], _context.suspense_timeout_ms.get(), True)
         if found is None:
             raise TimeoutError("the wait ended without an outcome")
         return self._value(found[1])
@@ -50,7 +50,7 @@ class Handle(Generic[T_co]):
 
         with _event_order.waiting() as wait:
             await self._submitted()
-            found = await _context.current().outcome(self._key, _context.patience.get(), wait)
+            found = await _context.current().outcome(self._key, _context.suspense_timeout_ms.get(), wait)
         if found is None:
             raise TimeoutError("the wait ended without an outcome")
         return self._value(found)
@@ -122,7 +122,7 @@ class Handle(Generic[T_co]):
             raise AttributeError(f"{self!r} is a handle, not the value itself: call its result() and take {name!r} from that")
 
 
-def _no_value(self: Handle[Any], *_: object) -> NoReturn:
+def _not_a_value(self: Handle[Any], *_: object) -> NoReturn:
     raise TypeError(f"{self!r} is a handle, not the value itself: call its result(), for example [each.result() for each in handles]")
 
 
@@ -131,7 +131,7 @@ for _operation in (
     "add radd sub rsub mul rmul truediv rtruediv floordiv rfloordiv mod rmod pow rpow matmul rmatmul and rand or ror xor rxor"
     " neg abs round int float index lt le gt ge len iter getitem setitem contains"
 ).split():
-    setattr(Handle, f"__{_operation}__", _no_value)
+    setattr(Handle, f"__{_operation}__", _not_a_value)
 
 
 class Execution(Handle[T_co]):
@@ -212,7 +212,7 @@ class Input(Handle[T_co]):
         answer = _wire.plain(value)
         if hasattr(self._of, "model_validate"):
             return self._of.model_validate(answer)  # type: ignore[no-any-return]
-        return _wire.moment(answer, self._of)  # type: ignore[no-any-return]
+        return _wire.parse_temporal(answer, self._of)  # type: ignore[no-any-return]
 
     def __reduce__(self) -> tuple[object, ...]:
         return getattr(self, "__orig_class__", Input), (self._id,)
@@ -229,7 +229,7 @@ def cancel(names: list[tuple[str, str]]) -> None:
     context.cancel(names)
 
 
-def several(handles: Sequence[H]) -> list[H]:
+def as_list(handles: Sequence[H]) -> list[H]:
     if isinstance(handles, Handle):
         raise TypeError("a sequence of handles is wanted: write [handle] for one alone")
     return list(handles)

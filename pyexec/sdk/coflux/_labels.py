@@ -14,14 +14,14 @@ def label(**labels: object) -> None:
     labels: a name and a value each. The value is kept as text; None takes the label away.
     """
     if _context.active():
-        _context.current().ask("label", {"labels": texts(labels)})
+        _context.current().ask("label", {"labels": encode_labels(labels)})
     elif _context.entered() is not None:
         raise RuntimeError("labels can only be given in the process of the execution, not in one that it has forked")
     else:
-        texts(labels)  # what is wrong is said here, too
+        encode_labels(labels)  # what is wrong is said here, too
 
 
-def texts(labels: dict[str, object]) -> dict[str, str]:
+def encode_labels(labels: dict[str, object]) -> dict[str, str]:
     """The labels as the mesh takes them: "" takes one away."""
     out = {}
     for name, value in labels.items():

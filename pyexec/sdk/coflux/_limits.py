@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     Rates = Mapping[str, str]
     Needs = Mapping[str, Union[int, float, str]]
 
-_LEAST = {"memory": 32 << 20, "cpu": 1, "files": 32}
+_MINIMUM = {"memory": 32 << 20, "cpu": 1, "files": 32}
 _UNITS = {"K": 10, "M": 20, "G": 30, "T": 40}
 _PERIODS = {"s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}  # milliseconds
 _CPU_GRACE = 1  # seconds of processor time between SIGXCPU and SIGKILL
@@ -35,7 +35,7 @@ def parse(limits: object) -> dict[str, int]:
         raise TypeError(f'limits must be a dict such as {{"memory": "2G", "cpu": 60}}, not {type(limits).__name__}')
     parsed = {}
     for name, value in limits.items():
-        if name not in _LEAST:
+        if name not in _MINIMUM:
             raise ValueError(f"there is no limit {name!r}: the limits are memory, cpu and files")
         if name == "cpu" and (isinstance(value, str) or hasattr(value, "total_seconds")):
             value = -(-milliseconds("limits: 'cpu'", value) // 1000)  # Linux counts whole seconds
@@ -47,8 +47,8 @@ def _amount(option: str, name: str, value: object) -> int:
     number = _bytes(value) if name == "memory" and isinstance(value, str) else value
     if not isinstance(number, int) or isinstance(number, bool):
         raise ValueError(f"{option}: {name!r} cannot be {value!r}. Give a whole number" + (", or a size such as '200M' or '2G'" if name == "memory" else ""))
-    if number < _LEAST[name]:
-        raise ValueError(f"{option}: {name!r} cannot be {value!r}. Give at least {_LEAST[name]}")
+    if number < _MINIMUM[name]:
+        raise ValueError(f"{option}: {name!r} cannot be {value!r}. Give at least {_MINIMUM[name]}")
     return number
 
 
@@ -82,10 +82,10 @@ def shared(concurrency: object, rate: object, parameters: Parameters, function: 
             continue
         if not isinstance(given, dict):
             raise TypeError(f"{option} must be a dict such as {example}, not {type(given).__name__}")
-        for name, most in given.items():
+        for name, limit in given.items():
             if not isinstance(name, str) or not 0 < len(name) <= 100 or not name.isprintable():
                 raise ValueError(f"{option}: {name!r} cannot be a name. Use a string of 1 to 100 printable characters")
-            bound: dict[str, object] = {"limit": _number(name, most)} if option == "concurrency" else {"limit": 0, "rate": _rate(name, most)}
+            bound: dict[str, object] = {"limit": _number(name, limit)} if option == "concurrency" else {"limit": 0, "rate": _rate(name, limit)}
             for parameter in placeholders(option, name):
                 if parameter not in parameters.kinds:
                     known = ", ".join(parameters.kinds) or "none"
@@ -94,10 +94,10 @@ def shared(concurrency: object, rate: object, parameters: Parameters, function: 
     return found
 
 
-def _number(name: str, most: object) -> int:
-    if not isinstance(most, int) or isinstance(most, bool) or most < 1:
-        raise ValueError(f"concurrency: {name!r} cannot be limited to {most!r}. Give a whole number from 1")
-    return most
+def _number(name: str, limit: object) -> int:
+    if not isinstance(limit, int) or isinstance(limit, bool) or limit < 1:
+        raise ValueError(f"concurrency: {name!r} cannot be limited to {limit!r}. Give a whole number from 1")
+    return limit
 
 
 def _rate(name: str, text: object) -> dict[str, int]:

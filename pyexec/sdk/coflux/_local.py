@@ -38,12 +38,12 @@ class LocalExecution(Execution[T_co]):
         super().__init__(f"local:{next(_numbers)}", module, target)
         self._function = function
         self._context = contextvars.copy_context()
-        self._begun = threading.Lock()
+        self._started = threading.Lock()
         self._future: concurrent.futures.Future[T_co] = concurrent.futures.Future()
         _pool.submit(self._run)
 
     def _run(self) -> None:
-        if not self._begun.acquire(blocking=False) or self._future.done():
+        if not self._started.acquire(blocking=False) or self._future.done():
             return
         try:
             value, raised = self._context.run(self._function), None
@@ -56,7 +56,7 @@ class LocalExecution(Execution[T_co]):
 
     def begin(self) -> None:
         """Gives the call a thread of its own if the pool has not begun it: the pool may be full of calls that wait for this one."""
-        if not self._begun.locked():
+        if not self._started.locked():
             threading.Thread(target=self._run, daemon=True).start()
 
     @property
@@ -105,12 +105,12 @@ class Local:
     def __init__(self) -> None:
         self._replies: dict[int, Any] = {}
         self._assets: dict[str, dict[str, Any]] = {}
-        self._questions: dict[str, dict[str, Any]] = {}
+        self._prompts: dict[str, dict[str, Any]] = {}
         self._answers: dict[str, dict[str, Any]] = {}
         self._files: tempfile.TemporaryDirectory[str] | None = None
         self.streams: dict[str, Callable[[int, int | None, int], Iterator[Any]]] = {}  # by id: reads a part of one that runs have
         self.results: dict[str, Callable[[], Any]] = {}  # by id: reads that of an execution, which 'coflux fix' has fetched
-        self.elsewhere: dict[str, Mesh] = {}  # by id or key: where assets of runs, and their files, are read
+        self.remote_assets: dict[str, Mesh] = {}  # by id or key: where assets of runs, and their files, are read
         # The checkpoints of the current call, by name.
         self.checkpoints: contextvars.ContextVar[dict[str, Any]] = contextvars.ContextVar("coflux_checkpoints")
 
@@ -118,7 +118,7 @@ class Local:
     def metrics(self) -> Any:
         from coflux import _metrics
 
-        return _metrics._Defined()  # each time, because definitions have to agree within an execution only
+        return _metrics._Definitions()  # each time, because definitions have to agree within an execution only
 
     def open_group(self, name: str | None) -> int:
         return 0
@@ -136,7 +136,7 @@ class Local:
 
     def log(self, level: int, template: str | None, values: Mapping[str, object]) -> None:
         name = {0: "debug", 2: "info", 4: "warning"}.get(level, "error")
-        text = filled(template, values) if template else " ".join(f"{key}={value}" for key, value in values.items())
+        text = fill_template(template, values) if template else " ".join(f"{key}={value}" for key, value in values.items())
         print(f"{name}: {text}", file=sys.stderr)
 
     def suspend(self, execute_after: int | None, delay: int | None) -> NoReturn:
@@ -146,11 +146,11 @@ class Local:
         for index, (kind, name) in enumerate(keys):
             if name in self.results:
                 return index, {"status": "ok", "made": self.results[name]()}
-            if kind == "input" and name in self._questions:
+            if kind == "input" and name in self._prompts:
                 if name not in self._answers:
-                    self._answers[name] = {"type": "inline", "format": "json", "value": _ask(self._questions[name])}
+                    self._answers[name] = {"type": "inline", "format": "json", "value": _ask(self._prompts[name])}
                 return index, {"status": "ok", "value": self._answers[name]}
-        raise _elsewhere(keys[0][1])
+        raise _not_in_run(keys[0][1])
 
     async def outcome(self, key: tuple[str, str], timeout_ms: int | None, wait: None = None) -> dict[str, Any]:
         return self.select([key])[1]
@@ -171,7 +171,7 @@ class Local:
 
     def _submit_input(self, params: Mapping[str, Any]) -> dict[str, str]:
         name = f"local:{next(_numbers)}"
-        self._questions[name] = dict(params)
+        self._prompts[name] = dict(params)
         return {"input_id": name}
 
     def _upload_blob(self, params: Mapping[str, Any]) -> dict[str, str]:
@@ -181,11 +181,11 @@ class Local:
 
     def _download_blob(self, params: Mapping[str, Any]) -> None:
         key, target = params["blob_key"], params["target_path"]
-        if key not in self.elsewhere and not os.path.exists(key):
-            raise _elsewhere(f"the file {os.path.basename(target)}")
+        if key not in self.remote_assets and not os.path.exists(key):
+            raise _not_in_run(f"the file {os.path.basename(target)}")
         os.makedirs(os.path.dirname(target), exist_ok=True)
-        if key in self.elsewhere:
-            self.elsewhere[key].ask("GET", f"/blobs/{key}", to=target)
+        if key in self.remote_assets:
+            self.remote_assets[key].ask("GET", f"/blobs/{key}", to=target)
         else:
             shutil.copyfile(key, target)
 
@@ -196,19 +196,19 @@ class Local:
 
     def _get_asset(self, params: Mapping[str, Any]) -> dict[str, Any]:
         name = params["asset_id"]
-        if name in self.elsewhere:
-            files = self.elsewhere[name].ask("GET", f"/topics/asset/{name}")["entries"]
-            self.elsewhere.update({file["blobKey"]: self.elsewhere[name] for file in files.values()})
+        if name in self.remote_assets:
+            files = self.remote_assets[name].ask("GET", f"/topics/asset/{name}")["entries"]
+            self.remote_assets.update({file["blobKey"]: self.remote_assets[name] for file in files.values()})
             return {"entries": {path: [file["blobKey"], file["size"], file["metadata"]] for path, file in files.items()}}
         if name not in self._assets:
-            raise _elsewhere(name)
+            raise _not_in_run(name)
         return {"entries": self._assets[name]}
 
 
 context = Local()
 
 
-def _elsewhere(what: str) -> RuntimeError:
+def _not_in_run(what: str) -> RuntimeError:
     return RuntimeError(f"{what} belongs to a run, and this process is not part of one")
 
 
@@ -225,7 +225,7 @@ def call(function: Callable[[], Any]) -> Any:
         context.checkpoints.reset(token)
 
 
-def tell_of_secrets(exc: BaseException, secrets: Sequence[str]) -> None:
+def add_secret_note(exc: BaseException, secrets: Sequence[str]) -> None:
     """Adds to the traceback where a secret comes from without a mesh."""
     if isinstance(exc, KeyError) and sys.version_info >= (3, 11):
         for name in secrets:
@@ -233,7 +233,7 @@ def tell_of_secrets(exc: BaseException, secrets: Sequence[str]) -> None:
                 exc.add_note(f"{name} is a secret. Under plain Python, it comes from the environment: set it there, for example with 'export {name}=...'.")
 
 
-def tell_of_retries(exc: BaseException, name: str) -> None:
+def add_retries_note(exc: BaseException, name: str) -> None:
     """Adds to the traceback that a script on its own tries nothing again."""
     script = getattr(sys.modules["__main__"], "__file__", None)
     if script and sys.version_info >= (3, 11) and not hasattr(exc, "__notes__"):
@@ -254,7 +254,7 @@ def select(handles: Sequence[Handle[Any]], cancel_remaining: bool) -> int:
     return winner
 
 
-def filled(template: str, values: Mapping[str, Any]) -> str:
+def fill_template(template: str, values: Mapping[str, Any]) -> str:
     for key, value in values.items():
         for braces in ("{{{%s}}}", "{{%s}}", "{%s}"):
             template = template.replace(braces % key, str(value))
@@ -277,7 +277,7 @@ def _ask(question: Mapping[str, Any]) -> Any:
     values = {key: placeholder["value"] for key, placeholder in question.get("placeholders", {}).items()}
     kind = json.loads(question.get("schema", "{}")).get("type")
     while True:
-        answer = input(f"{filled(question['template'], values)}\n> ").strip()
+        answer = input(f"{fill_template(question['template'], values)}\n> ").strip()
         if kind == "string":
             return answer
         try:

@@ -12,7 +12,7 @@ from coflux import _context
 T = TypeVar("T")
 
 # The least time between two points of progress(), in seconds. The engine keeps ten in a second.
-PAUSE = 0.05
+PROGRESS_INTERVAL = 0.05
 
 
 @dataclass(frozen=True)
@@ -98,7 +98,7 @@ class Metric:
         if value - value != 0 or at is not None and at - at != 0:
             return
         if context.metrics is None:
-            context.metrics = _Defined()
+            context.metrics = _Definitions()
         if context.metrics.add(self._key, self._group, self._scale):
             context.notify("define_metric", {"key": self._key, "definition": self._definition()})
         params: dict[str, object] = {"key": self._key, "value": value}
@@ -117,7 +117,7 @@ class Metric:
         return definition
 
 
-class _Defined:
+class _Definitions:
     """What an execution has defined; definitions of one name must agree."""
 
     def __init__(self) -> None:
@@ -128,12 +128,12 @@ class _Defined:
     def add(self, key: str, group: MetricGroup | None, scale: MetricScale | None) -> bool:
         """True the first time; a contradiction raises and leaves nothing behind."""
         if key in self._metrics:
-            _agree(self._metrics, key, (group, scale), f"Metric '{key}'")
+            _check_consistent(self._metrics, key, (group, scale), f"Metric '{key}'")
             return False
         if group is not None:
-            _agree(self._groups, group.name, group, f"Group '{group.name}'")
+            _check_consistent(self._groups, group.name, group, f"Group '{group.name}'")
         if scale is not None and scale.name is not None:
-            _agree(self._scales, scale.name, scale, f"Scale '{scale.name}'")
+            _check_consistent(self._scales, scale.name, scale, f"Scale '{scale.name}'")
             self._scales[scale.name] = scale
         if group is not None:
             self._groups[group.name] = group
@@ -145,7 +145,7 @@ def _plain(value: float) -> float:
     return value if isinstance(value, (int, float)) else float(value)
 
 
-def _agree(known: dict[str, object], name: str, value: object, what: str) -> None:
+def _check_consistent(known: dict[str, object], name: str, value: object, what: str) -> None:
     if name in known and known[name] != value:
         raise ValueError(f"{what} already defined in this execution with different configuration")
 
@@ -179,7 +179,7 @@ def _counted(iterable: Iterable[T], key: str, group: str | MetricGroup | None) -
             done += 1
             if clock() >= due:
                 metric.record(done)
-                recorded, due = done, clock() + PAUSE
+                recorded, due = done, clock() + PROGRESS_INTERVAL
     finally:  # also if the loop was left
         if done > recorded:
             metric.record(done)

@@ -379,7 +379,7 @@ def secret_names(value: Names) -> tuple[str, ...]:
     return found
 
 
-def calls_of(reuse_process: object) -> int:
+def max_calls(reuse_process: object) -> int:
     """How many calls may follow each other in one process; 0: each has its own."""
     if reuse_process is True:
         return 10_000

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 _Function = type(lambda: None)
 
 # The kinds of parameters, with the numbers that inspect gives them.
-_POSITIONAL, _EITHER, _REST, _KEYWORD, _OTHERS = range(5)
+_POSITIONAL_ONLY, _POSITIONAL_OR_KEYWORD, _VAR_POSITIONAL, _KEYWORD_ONLY, _VAR_KEYWORD = range(5)
 
 
 # Stands in the place of an argument that was not given, although a later one was. Only nodes send it, for calls from outside.
@@ -40,42 +40,42 @@ class Parameters:
             self.kinds = {parameter.name: int(parameter.kind) for parameter in found}
             self.defaults = {parameter.name: parameter.default for parameter in found if parameter.default is not parameter.empty}
         for name, kind in self.kinds.items():
-            if kind in (_REST, _OTHERS):
-                self.defaults[name] = () if kind == _REST else {}
-        self.simple = all(kind <= _EITHER for kind in self.kinds.values())
+            if kind in (_VAR_POSITIONAL, _VAR_KEYWORD):
+                self.defaults[name] = () if kind == _VAR_POSITIONAL else {}
+        self.simple = all(kind <= _POSITIONAL_OR_KEYWORD for kind in self.kinds.values())
 
     def _read(self, code: CodeType, defaults: tuple[object, ...], named: Mapping[str, object]) -> None:
         names = code.co_varnames
         count, end = code.co_argcount, code.co_argcount + code.co_kwonlyargcount
-        self.kinds = {name: _POSITIONAL if i < code.co_posonlyargcount else _EITHER for i, name in enumerate(names[:count])}
+        self.kinds = {name: _POSITIONAL_ONLY if i < code.co_posonlyargcount else _POSITIONAL_OR_KEYWORD for i, name in enumerate(names[:count])}
         self.defaults = dict(zip(names[count - len(defaults) : count], defaults))
         if code.co_flags & 0x04:  # inspect.CO_VARARGS
-            self.kinds[names[end]] = _REST
+            self.kinds[names[end]] = _VAR_POSITIONAL
             end += 1
-        self.kinds.update(dict.fromkeys(names[count : count + code.co_kwonlyargcount], _KEYWORD))
+        self.kinds.update(dict.fromkeys(names[count : count + code.co_kwonlyargcount], _KEYWORD_ONLY))
         if code.co_flags & 0x08:  # inspect.CO_VARKEYWORDS
-            self.kinds[names[end]] = _OTHERS
+            self.kinds[names[end]] = _VAR_KEYWORD
         self.defaults.update(named)
 
     def pack(self, function: str, args: Sequence[object], kwargs: Mapping[str, object]) -> list[object]:
         """The arguments of a call as they travel; defaults only where a later argument needs them."""
-        by_position = [name for name, kind in self.kinds.items() if kind <= _EITHER]
+        by_position = [name for name, kind in self.kinds.items() if kind <= _POSITIONAL_OR_KEYWORD]
         packed = dict(zip(by_position, args))
         if len(args) > len(by_position):
-            rest = self._named(_REST)
+            rest = self._named(_VAR_POSITIONAL)
             if rest is None:
                 raise _too_many(function, len(by_position), len(args))
             packed[rest] = tuple(args[len(by_position) :])
         others = {}
         for name, value in kwargs.items():
-            if self.kinds.get(name) not in (_EITHER, _KEYWORD):
+            if self.kinds.get(name) not in (_POSITIONAL_OR_KEYWORD, _KEYWORD_ONLY):
                 others[name] = value
             elif name in packed:
                 raise TypeError(f"{function}() got multiple values for argument '{name}'")
             else:
                 packed[name] = value
         if others:
-            last = self._named(_OTHERS)
+            last = self._named(_VAR_KEYWORD)
             if last is None:
                 raise TypeError(f"{function}() got an unexpected keyword argument '{next(iter(others))}'")
             packed[last] = others
@@ -94,16 +94,16 @@ class Parameters:
         args: list[Any] = []
         kwargs: dict[str, Any] = {}
         for (name, kind), value in zip(self.kinds.items(), packed):
-            if kind <= _EITHER:
+            if kind <= _POSITIONAL_OR_KEYWORD:
                 args.append(value)
-            elif kind == _KEYWORD:
+            elif kind == _KEYWORD_ONLY:
                 kwargs[name] = value
-            elif kind == _REST and isinstance(value, (list, tuple)):
+            elif kind == _VAR_POSITIONAL and isinstance(value, (list, tuple)):
                 args += value
-            elif kind == _OTHERS and isinstance(value, dict):
+            elif kind == _VAR_KEYWORD and isinstance(value, dict):
                 kwargs.update(value)
             else:
-                stars, form = ("*", "list") if kind == _REST else ("**", "dict")
+                stars, form = ("*", "list") if kind == _VAR_POSITIONAL else ("**", "dict")
                 raise TypeError(f"{function}() takes the values of {stars}{name} as one {form}, not {type(value).__name__}")
         return args, kwargs
 

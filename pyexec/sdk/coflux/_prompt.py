@@ -89,7 +89,7 @@ class Prompt(Generic[T]):
             params["unshared"] = True
         # Without values, the key is the same in all formats. Outside of runs, values are not encoded, and no question was asked before.
         elif self._key is None and values and all("type" in value for value in values.values()):
-            former = {name: _former_object(placeholders[name]) or _former_content(value) for name, value in values.items()}
+            former = {name: _legacy_object(placeholders[name]) or _legacy_content(value) for name, value in values.items()}
             params["former_key"] = self._default_key(former)
         for name, value in (
             ("placeholders", values),
@@ -168,7 +168,7 @@ class Prompt(Generic[T]):
 def _count_use(context: _context.Context, input_id: str, question: str) -> None:
     """Counts an ask that has consumed an answer, and warns about the second one."""
     # The items of a batch are separate calls, which may share an answer as steps do.
-    if context.together or not context.speaks() or next(context.answers.setdefault(input_id, itertools.count(1))) != 2:
+    if context.in_batch or not context.is_connected() or next(context.answers.setdefault(input_id, itertools.count(1))) != 2:
         return
     try:
         if context.ask("submit_input", {"reused": input_id}).get("warned"):
@@ -211,10 +211,10 @@ def _content(value: dict[str, Any]) -> dict[str, Any]:
     return {"key": key, "references": _references(value)}
 
 
-def _former_content(value: dict[str, Any]) -> dict[str, Any]:
+def _legacy_content(value: dict[str, Any]) -> dict[str, Any]:
     """The same in the first format of stored data, by which the questions are found that a durable run asked before an upgrade."""
     content = {"type": value["type"], "format": "json", "references": _references(value)}
-    plain = _former(_wire.plain(value))
+    plain = _legacy_json(_wire.plain(value))
     if "path" in value:
         content["path"] = hashlib.sha256(_json.dumps(plain)).hexdigest()
     else:
@@ -222,7 +222,7 @@ def _former_content(value: dict[str, Any]) -> dict[str, Any]:
     return content
 
 
-def _former_object(value: object) -> dict[str, Any] | None:
+def _legacy_object(value: object) -> dict[str, Any] | None:
     """The same for an object of a model, dataclass or enum, which was a file then; None for other values."""
     model = getattr(sys.modules.get("pydantic"), "BaseModel", None)
     kind = type(value)
@@ -241,19 +241,19 @@ def _former_object(value: object) -> dict[str, Any] | None:
     return {"type": "inline", "format": "json", "value": {"type": "ref", "index": 0}, "references": [reference]}
 
 
-def _former(plain: Any) -> Any:
+def _legacy_json(plain: Any) -> Any:
     """The JSON of a value as it was: dicts and sets are in the order of the texts of their keys, and nothing has more than one field."""
     if isinstance(plain, list):
-        return [_former(item) for item in plain]
+        return [_legacy_json(item) for item in plain]
     if not isinstance(plain, dict):
         return plain
     items: Any = plain.get("items")
     if plain["type"] == "dict":
         pairs = sorted(zip(items[::2], items[1::2]), key=lambda pair: repr(_codec.decode(pair[0], [])))
-        return {"type": "dict", "items": [_former(part) for pair in pairs for part in pair]}
+        return {"type": "dict", "items": [_legacy_json(part) for pair in pairs for part in pair]}
     if plain["type"] == "set":
-        return {"type": "set", "items": _former(sorted(items, key=lambda item: repr(_codec.decode(item, []))))}
-    return {name: _former(part) for name, part in plain.items() if name in ("type", "items", "value", "index")}
+        return {"type": "set", "items": _legacy_json(sorted(items, key=lambda item: repr(_codec.decode(item, []))))}
+    return {name: _legacy_json(part) for name, part in plain.items() if name in ("type", "items", "value", "index")}
 
 
 def _references(value: dict[str, Any]) -> list[list[Any]]:

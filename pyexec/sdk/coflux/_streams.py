@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 T_co = TypeVar("T_co", covariant=True)
 
 # How many items a reader gets ahead, and after how many it says that it is done with them.
-PREFETCH, REPORT = 16, 8
+PREFETCH, ACK_EVERY = 16, 8
 
 
 class Stream(Generic[T_co]):
@@ -31,7 +31,7 @@ class Stream(Generic[T_co]):
     items from the first one on, also after its task has ended.
     """
 
-    def __init__(self, stream_id: str, start: int = 0, stop: int | None = None, step: int = 1, *, _made: Made | None = None) -> None:
+    def __init__(self, stream_id: str, start: int = 0, stop: int | None = None, step: int = 1, *, _made: _LocalStream | None = None) -> None:
         self._id, self._start, self._stop, self._step = stream_id, start, stop, step
         self._made = _made
 
@@ -79,7 +79,7 @@ class Stream(Generic[T_co]):
         return StreamIterator(self)
 
     def __aiter__(self) -> AsyncIterator[T_co]:
-        return _later(iter(self), self._id)
+        return _async_items(iter(self), self._id)
 
     def _wire(self) -> dict[str, object]:
         if self._made is not None:
@@ -123,7 +123,7 @@ def stream(
     as_set: Any = ...
     given = Streams(buffer=0 if buffer is as_set else buffer, timeout=None if timeout is as_set else timeout).wire()
     if not _context.active():
-        return Stream("local", _made=Made(generator))
+        return Stream("local", _made=_LocalStream(generator))
     context = _context.current()
     limit = (context.streams if buffer is as_set else given).get("buffer")
     idle = (context.streams if timeout is as_set else given).get("timeout_ms")
@@ -134,7 +134,7 @@ def is_generator(value: object) -> bool:
     return hasattr(type(value), "gi_frame") or hasattr(type(value), "ag_frame")
 
 
-class Steps:
+class _GeneratorDriver:
     """Takes the items out of a generator, in the context in which it was made."""
 
     def __init__(self, generator: Any) -> None:
@@ -163,11 +163,11 @@ class Steps:
         return self._context.run(self._loop.run_until_complete, step)
 
 
-class Made:
+class _LocalStream:
     """The items of a generator outside of a run, each made when it is first wanted."""
 
     def __init__(self, generator: object) -> None:
-        self._steps = Steps(generator)
+        self._driver = _GeneratorDriver(generator)
         self._items: list[Any] = []
         self._end: BaseException | None = None
         self._lock = threading.Lock()
@@ -182,7 +182,7 @@ class Made:
         with self._lock:
             while len(self._items) <= position and self._end is None:
                 try:
-                    self._items.append(self._steps.next())
+                    self._items.append(self._driver.next())
                 except BaseException as exc:
                     self._end = exc
         if len(self._items) > position:
@@ -194,23 +194,23 @@ class Made:
 
 
 _writers: list[_Writer] = []
-_counting = threading.Lock()  # for Context.writing
+_writing_lock = threading.Lock()  # for Context.writing
 
 
 class _Writer:
     """Runs a generator in a thread and sends its items."""
 
     def __init__(self, context: _context.Context, generator: object, buffer: int | None, timeout: int | None) -> None:
-        self._context, self._steps, self._limited = context, Steps(generator), buffer is not None
+        self._context, self._driver, self._limited = context, _GeneratorDriver(generator), buffer is not None
         params: dict[str, object] = {"position": next(context.positions)}
         if buffer is not None:
             params["buffer"] = buffer
         if timeout is not None:
             params["timeout_ms"] = timeout
-        self._heard = _listen(context)
+        self._dispatcher = _listen(context)
         reply = context.ask("stream_register", params)
         _writers.append(self)
-        with _counting:
+        with _writing_lock:
             context.writing += 1
         self._index: int = reply["index"]
         self._next: int = reply["head"] + 1
@@ -221,8 +221,8 @@ class _Writer:
     def _run(self) -> None:
         end: dict[str, object] | None = None
         try:
-            while self._may():
-                value = self._context.serialize(self._steps.next(), "the stream was given")
+            while self._wait_for_demand():
+                value = self._context.serialize(self._driver.next(), "the stream was given")
                 self._context.notify("stream_append", {"index": self._index, "sequence": self._next, "value": value})
                 self._next += 1
         except Disconnected:
@@ -234,27 +234,27 @@ class _Writer:
             self._context.explain(exc)
             end = {"index": self._index, "error": self._context.describe_error(exc)}
         try:
-            self._steps.close()
+            self._driver.close()
         finally:
-            with _counting:
+            with _writing_lock:
                 self._context.writing -= 1  # before the last word, as nothing may be heard after it
             if end is not None:
                 self._context.notify("stream_close", end)
 
-    def _may(self) -> bool:
+    def _wait_for_demand(self) -> bool:
         """Waits until another item is wanted; False when none will be."""
         if self._limited:
-            self._context.channel.until(self._take)
+            self._context.channel.until(self._take_credit)
         else:
-            self._context.channel.hear()
-        return self._index not in self._heard.closed
+            self._context.channel.read_pending()
+        return self._index not in self._dispatcher.closed
 
-    def _take(self) -> bool:
-        if self._index in self._heard.closed:
+    def _take_credit(self) -> bool:
+        if self._index in self._dispatcher.closed:
             return True
-        if self._heard.credits.get(self._index, 0) <= 0:
+        if self._dispatcher.credits.get(self._index, 0) <= 0:
             return False
-        self._heard.credits[self._index] -= 1
+        self._dispatcher.credits[self._index] -= 1
         return True
 
 
@@ -277,7 +277,7 @@ class _Inbox:
         self.end: dict[str, Any] | None = None
 
 
-class _Heard:
+class _Dispatcher:
     """Takes the messages about streams in. The channel calls it, one message at a time."""
 
     def __init__(self) -> None:
@@ -300,13 +300,13 @@ class _Heard:
                 inbox.end = params
 
 
-def _listen(context: _context.Context) -> _Heard:
-    if context.channel.heard is None:
-        context.channel.heard = _Heard()
-    return context.channel.heard  # type: ignore[return-value]
+def _listen(context: _context.Context) -> _Dispatcher:
+    if context.channel.on_notification is None:
+        context.channel.on_notification = _Dispatcher()
+    return context.channel.on_notification  # type: ignore[return-value]
 
 
-def _cursor(heard: _Heard, source: Stream[Any]) -> _checkpoints.Cursor:
+def _cursor(heard: _Dispatcher, source: Stream[Any]) -> _checkpoints.Cursor:
     """Where a loop inside of suspense is. Further loops over the same part have places of their own."""
     name = f"_cursor/{source.id}/{source._start},{source._stop},{source._step}"
     number = heard.loops[name] = heard.loops.get(name, -1) + 1
@@ -327,8 +327,8 @@ class StreamIterator(Generic[T_co]):
         self._inbox = self._inboxes[self._number] = _Inbox()
         self._done = self._reported = 0
         self._last: int | None = None  # the item that is being worked on, or the last one that was
-        self._patience = _context.patience.get()
-        self._cursor = None if self._patience is None else _cursor(heard, source)
+        self._suspense_timeout_ms = _context.suspense_timeout_ms.get()
+        self._cursor = None if self._suspense_timeout_ms is None else _cursor(heard, source)
         if self._cursor is not None:
             source = Stream(source.id, source._start + self._cursor.done * source._step, source._stop, source._step)
         self._source = source
@@ -345,7 +345,7 @@ class StreamIterator(Generic[T_co]):
         self._done += self._last is not None
         if self._cursor is not None:
             self._cursor.finish()
-        if self._done > self._reported and (self._done - self._reported >= REPORT or not self._inbox.items):
+        if self._done > self._reported and (self._done - self._reported >= ACK_EVERY or not self._inbox.items):
             self._context.notify("stream_ack", {"subscription_id": self._number, "count": self._done, "sequence": self._last})
             self._reported = self._done
         inbox = self._inbox
@@ -364,16 +364,16 @@ class StreamIterator(Generic[T_co]):
         assert inbox.end is not None
         if self._context.history is not None and (inbox.end.get("reason") or "complete") != "complete":
             self._context.history.failed(self._source.id)
-        raise _ending(inbox.end)
+        raise _end_exception(inbox.end)
 
     def _wait(self) -> None:
         """Gives the process up if nothing comes in time. The next attempt begins when there is another item."""
         source = self._source
         item = source._start if self._last is None else self._last + source._step
-        there = self._context.ask("select", {
-            "handles": [{"type": "stream", "id": source.id, "sequence": item}], "timeout_ms": self._patience, "suspend": False,
+        ready = self._context.ask("select", {
+            "handles": [{"type": "stream", "id": source.id, "sequence": item}], "timeout_ms": self._suspense_timeout_ms, "suspend": False,
         })  # fmt: skip
-        if there is None:
+        if ready is None:
             self.close()
             self._context.suspend(None, None, {"stream_id": source.id, "sequence": item})
 
@@ -381,7 +381,7 @@ class StreamIterator(Generic[T_co]):
         """Ends the reading, so that the task that writes does not wait for it."""
         if self._cursor is not None:
             self._cursor.drop()
-        if self._inboxes.pop(self._number, None) is not None and self._context.speaks():
+        if self._inboxes.pop(self._number, None) is not None and self._context.is_connected():
             self._context.notify("stream_unsubscribe", {"subscription_id": self._number})
 
     def __enter__(self) -> StreamIterator[T_co]:
@@ -395,7 +395,7 @@ class StreamIterator(Generic[T_co]):
             self.close()
 
 
-def _ending(end: dict[str, Any]) -> BaseException:
+def _end_exception(end: dict[str, Any]) -> BaseException:
     """What a loop gets when there are no more items."""
     reason, error = end.get("reason") or "complete", end.get("error")
     if reason == "complete":
@@ -406,10 +406,10 @@ def _ending(end: dict[str, Any]) -> BaseException:
         return _failures.rebuild(
             error.get("type") or "", error.get("message") or "", error.get("exact"), error.get("traceback") or "", error.get("where") or ""
         )
-    return _errors.closed(reason, error)
+    return _errors.stream_closed(reason, error)
 
 
-async def _later(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
+async def _async_items(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
     """The items for an event loop, which goes on while a thread waits for them.
 
     Each reader has a thread of its own. Those that the loop shares are few, and all of them might wait for what a reader without one has to take.
@@ -419,22 +419,22 @@ async def _later(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
 
     from coflux._durable import _event_order
 
-    over: Any = object()
+    sentinel: Any = object()
     cursor = items._cursor if isinstance(items, StreamIterator) else None
     thread = ThreadPoolExecutor(1, "stream")
     try:
         while True:
             with _event_order.waiting() if cursor is None else nullcontext() as wait:  # a cursor skips items on replay
-                taken = asyncio.get_running_loop().run_in_executor(thread, next, items, over)
+                taken = asyncio.get_running_loop().run_in_executor(thread, next, items, sentinel)
                 if wait is not None:
                     wait.is_for(name)
                     await asyncio.wait([taken])
                     await wait.turn()
                 item = await taken
-            if item is over:
+            if item is sentinel:
                 return
             if cursor is not None and (history := _context.current().history) is not None:
-                history.get_turns().enter(cursor)
+                history.get_iterations().enter(cursor)
             yield item
     finally:
         thread.shutdown(wait=False)

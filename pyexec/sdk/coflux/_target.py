@@ -68,10 +68,10 @@ class Target(Generic[P, T, C]):
         self.fn = fn
         self.kind = kind
         self.name = name or self.__name__ or type(fn).__name__
-        self.refusal = _refusal(fn, kind, self.name)
-        self.parameters = Parameters(_anything if self.refusal else fn)
+        self.refusal = _unsupported_reason(fn, kind, self.name)
+        self.parameters = Parameters(_any_signature if self.refusal else fn)
         self.stub = module is not None
-        self.module, importable = (module, False) if module else _home(fn)
+        self.module, importable = (module, False) if module else _defining_module(fn)
         self.original = None
         self.changed = ()
         self.limits, self.shared, self.needs = {}, [], {}
@@ -168,7 +168,7 @@ class Target(Generic[P, T, C]):
         elif awaited:
             value = self.fn(*args, **kwargs)
         else:
-            value = self._here(args, kwargs)
+            value = self._call_locally(args, kwargs)
         return value  # type: ignore[no-any-return]
 
     def map(self, *iterables: Iterable[Any], chunksize: int | None = None, return_exceptions: bool = False) -> list[T]:
@@ -192,17 +192,17 @@ class Target(Generic[P, T, C]):
         """
         from coflux._parallel import _map
 
-        _map.warn_of_rest(self.name, iterables)
+        _map.warn_if_uneven(self.name, iterables)
         if _context.active():
-            return _map.Mapping(self, iterables, chunksize, return_exceptions).results()
+            return _map.ParallelMap(self, iterables, chunksize, return_exceptions).results()
         _map.check(self, chunksize)
-        return self._one_by_one(zip(*iterables), return_exceptions)
+        return self._map_locally(zip(*iterables), return_exceptions)
 
-    def _one_by_one(self, calls: Iterable[tuple[Any, ...]], return_exceptions: bool) -> Iterator[T]:
+    def _map_locally(self, calls: Iterable[tuple[Any, ...]], return_exceptions: bool) -> Iterator[T]:
         """map() outside of a run: in the thread of the caller, for debuggers and for connections that belong to a thread."""
         for args in calls:
             try:
-                yield self._here(args, {})
+                yield self._call_locally(args, {})
             except Exception as exc:
                 if not return_exceptions:
                     raise
@@ -210,10 +210,10 @@ class Target(Generic[P, T, C]):
 
     def _recorded(self, args: Any, kwargs: Any, awaited: bool) -> Any:
         """Under 'coflux fix', a list with the result that the call had in the mesh, if it had one."""
-        bench = sys.modules.get("coflux._runtime._fix")
-        return bench and bench.recorded(self, args, kwargs, awaited)
+        fix = sys.modules.get("coflux._runtime._fix")
+        return fix and fix.recorded(self, args, kwargs, awaited)
 
-    def _here(self, args: Any, kwargs: Any) -> Any:
+    def _call_locally(self, args: Any, kwargs: Any) -> Any:
         """The value of a call outside of a run."""
         if _in_loop() and _is_async(self.fn):
             return self.submit(*args, **kwargs).result()  # another thread has a loop for it
@@ -224,9 +224,9 @@ class Target(Generic[P, T, C]):
         try:
             return _local.call(lambda: run(self.fn, args, kwargs))
         except Exception as exc:
-            _local.tell_of_secrets(exc, self.secrets)
+            _local.add_secret_note(exc, self.secrets)
             if self.options.retries is not None and self.module == "__main__":
-                _local.tell_of_retries(exc, self.name)
+                _local.add_retries_note(exc, self.name)
             raise
 
     async def _awaited(self, args: Any, kwargs: Any) -> T:
@@ -342,10 +342,10 @@ class Target(Generic[P, T, C]):
             why = "it was defined after its module was imported, so others do not find it. Define it at the top level of the module"
         else:
             why = (
-                f"another {found.kind} has taken its name{_place(found.fn)}. "
+                f"another {found.kind} has taken its name{_location(found.fn)}. "
                 f'Give each a name of its own, for example with @{self.kind}(name="{self.name}_2")'
             )
-        return f"the {self.kind} {self.module}/{self.name}{_place(self.fn)} cannot run in a process of its own: {why}"
+        return f"the {self.kind} {self.module}/{self.name}{_location(self.fn)} cannot run in a process of its own: {why}"
 
 
 def find(module: str, name: str) -> Target[..., Any] | None:
@@ -358,7 +358,7 @@ def importable() -> list[Target[..., Any]]:
     return [target for (module, _), target in sorted(_importable.items()) if module in sys.modules]
 
 
-def _home(fn: Any) -> tuple[str, bool]:
+def _defining_module(fn: Any) -> tuple[str, bool]:
     """The module whose import makes the function, and whether that import is under way.
 
     It is the function's own module, except where one module makes a target of another one's function.
@@ -393,12 +393,12 @@ def _imported(module: str, name: str) -> Target[..., Any]:
     return _importable[module, name]
 
 
-def _place(fn: Any) -> str:
+def _location(fn: Any) -> str:
     code = getattr(unwrapped(fn), "__code__", None)
     return "" if code is None else f" ({code.co_filename}, line {code.co_firstlineno})"
 
 
-def _refusal(fn: Any, kind: str, name: str) -> str:
+def _unsupported_reason(fn: Any, kind: str, name: str) -> str:
     inner = fn
     while inner is not None:
         if isinstance(inner, Target):
@@ -437,12 +437,12 @@ def _is_awaited(frame: FrameType) -> bool:
     from coflux import _async_calls
 
     if not _in_loop():
-        return _async_calls.gives_to_asyncio(frame)
+        return _async_calls.passes_to_asyncio(frame)
     local = sys.modules.get("coflux._local")
-    return _context.active() or local is None or not _async_calls.within(frame, local.call.__code__)
+    return _context.active() or local is None or not _async_calls.is_sync_caller(frame, local.call.__code__)
 
 
-def _anything(*args: object, **kwargs: object) -> None:
+def _any_signature(*args: object, **kwargs: object) -> None:
     pass
 
 
@@ -456,7 +456,7 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
         import asyncio
 
         return asyncio.run(value)
-    if _context.active() and hasattr(type(value), "__next__") and _stays(value):
+    if _context.active() and hasattr(type(value), "__next__") and _is_unpicklable_iterator(value):
         value = (item for item in value)
     if hasattr(type(value), "gi_frame") or hasattr(type(value), "ag_frame"):  # a generator
         from coflux import _streams
@@ -465,7 +465,7 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
     return value
 
 
-def _stays(value: Any) -> bool:
+def _is_unpicklable_iterator(value: Any) -> bool:
     """Whether an iterator, such as a reader of the module csv, cannot leave its process, although its items may."""
     if type(value).__module__ in ("builtins", "itertools", "_io", "sqlite3") or hasattr(value, "fileno"):  # those of sqlite3 stay in their thread, too
         return False

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from coflux._options import Duration
 
 # Seconds from which a sleep of a durable workflow gives up its process.
-LONG = 10.0
+SUSPEND_THRESHOLD = 10.0
 
 
 def now() -> datetime:
@@ -41,7 +41,7 @@ def sleep_until(end: float) -> None:
     """Waits until a time in seconds since 1970."""
     asyncio = sys.modules.get("asyncio")
     if _context.active() and (asyncio is None or asyncio._get_running_loop() is None) and _can_resume():
-        _give_up(end, _context.patience.get())
+        _suspend_until(end, _context.suspense_timeout_ms.get())
     while (left := end - time.time()) > 0:
         if _context.active():
             context = _context.current()
@@ -62,15 +62,15 @@ async def asleep(duration: Duration | datetime) -> None:
     end, name = _end(duration, False)
     if not _context.active():
         return await asyncio.sleep(max(end - time.time(), 0))
-    context, suspense_ms = _context.current(), _context.patience.get()
+    context, suspense_ms = _context.current(), _context.suspense_timeout_ms.get()
     with _event_order.waiting() as wait:
         if wait is not None:
             if _can_resume():
-                wait.wake_at, wait.give_up = end, lambda: _give_up(end, suspense_ms)
+                wait.wake_at, wait.suspend = end, lambda: _suspend_until(end, suspense_ms)
             wait.is_for(name)
         while (left := end - time.time()) > 0:
             number = _start(context, left)
-            await context.arrival(number)
+            await context.reply_future(number)
             context.finish(number)
         if wait is not None:
             await wait.turn()
@@ -100,15 +100,15 @@ def _start(context: _context.Context, seconds: float) -> int:
 def _can_resume() -> bool:
     """Reports whether a replay would come back to this place, or to one that is as good."""
     history = _context.current().history
-    return history is not None and (history.turns is None or history.turns.is_safe_to_replay())
+    return history is not None and (history.iterations is None or history.iterations.is_safe_to_replay())
 
 
-def _give_up(end: float, suspense_ms: int | None) -> None:
+def _suspend_until(end: float, suspense_ms: int | None) -> None:
     """Suspends the execution until a time, unless it is better to keep the process."""
     context, left = _context.current(), end - time.time()
     if context.history is None or context.writing or not context.history.is_worth_replaying():
         return
-    long = context.is_workflow and left >= LONG - 0.5 if suspense_ms is None else left > suspense_ms / 1000
+    long = context.is_workflow and left >= SUSPEND_THRESHOLD - 0.5 if suspense_ms is None else left > suspense_ms / 1000
     threading = sys.modules.get("threading")
     if long and (threading is None or [thread for thread in threading.enumerate() if not thread.daemon] == [threading.current_thread()]):
         context.suspend(None, int(left * 1000) + 1, replays=True)

@@ -6,7 +6,7 @@ import copy
 import os
 
 from coflux._options import milliseconds, secret_names, tags
-from coflux._parameters import _EITHER, _KEYWORD, Parameters, unwrapped
+from coflux._parameters import _POSITIONAL_OR_KEYWORD, _KEYWORD_ONLY, Parameters, unwrapped
 from coflux._target import Target
 
 TYPE_CHECKING = False
@@ -58,7 +58,7 @@ class Trigger(Source):
         names = list(parameters.kinds)
         if isinstance(fn, Target):
             raise TypeError(f"{self.__name__} is a {fn.kind}: a trigger is a function of its own, which @workflow(on=...) names")
-        if names and (parameters.kinds[names[0]] > _EITHER or not isinstance(parameters.defaults.get(names[0]), (dict, type(None)))):
+        if names and (parameters.kinds[names[0]] > _POSITIONAL_OR_KEYWORD or not isinstance(parameters.defaults.get(names[0]), (dict, type(None)))):
             raise TypeError(f"the parameter of the trigger {self.__name__} gets a dict that the mesh keeps: write def {self.__name__}(state), and state.get({names[0]!r})")
         _needs_defaults(f"the trigger {self.__name__} gets only its state", parameters, names[1:])
 
@@ -196,7 +196,7 @@ def started_by(on: object, decorator: Decorator, calendar: dict[str, object]) ->
         names, bare = list(target.parameters.kinds), on.settings.get("bare")
         if target.refusal:
             return target
-        if names and not bare and target.parameters.kinds[names[0]] not in (_EITHER - 1, _EITHER, _KEYWORD):
+        if names and not bare and target.parameters.kinds[names[0]] not in (_POSITIONAL_OR_KEYWORD - 1, _POSITIONAL_OR_KEYWORD, _KEYWORD_ONLY):
             raise TypeError(f"{target.name} has a trigger, so it needs an ordinary first parameter for what is new")
         if on.settings["kind"] == "finished" and {target.name, f"{target.module}/{target.name}"} & set(on.settings["what"]):
             raise ValueError(f"{target.name} would start itself for ever: use recurrent=True or a schedule for that")

@@ -65,15 +65,15 @@ def plain(value: dict[str, Any] | None) -> Any:
         return _json.loads(file.read())
 
 
-def moment(value: Any, kind: Any) -> Any:
+def parse_temporal(value: Any, kind: Any) -> Any:
     """The date, time or datetime that a text stands for, if that is what is wanted."""
-    if kind not in _moments() or not isinstance(value, str):
+    if kind not in _temporal_types() or not isinstance(value, str):
         return value
     if value.endswith("Z"):  # Python 3.10 does not know it
         value = value[:-1] + "+00:00"
     return kind.fromisoformat(value)
 
 
-def _moments() -> tuple[type, ...]:
+def _temporal_types() -> tuple[type, ...]:
     datetime = sys.modules.get("datetime")
     return () if datetime is None else (datetime.datetime, datetime.date, datetime.time)

@@ -135,7 +135,7 @@ class CanonicalTest(unittest.TestCase):
 
     def test_a_large_plain_value_needs_one_only_for_paths(self):
         paths = EnginePaths(cwd="/w/x1")
-        with mock.patch.object(_encoder, "ITEMS", 2):
+        with mock.patch.object(_encoder, "MAX_ITEMS", 2):
             self.assertIsNone(key([1, {"a": {"b", "c"}}, True], paths))
             self.assertIsNotNone(key([1, 2, "/w/x1"], paths))
             self.assertIsNotNone(key([1, 2, frozenset("a")], paths))

@@ -243,7 +243,7 @@ class ClientTest(unittest.TestCase):
     def test_another_thread_forgets_the_workspace(self):
         """As after a refusal, at the worst moment."""
         mesh, client = self.mesh()
-        with mock.patch.object(client._mesh, "learn", lambda: setattr(client, "_workspace_id", "")):
+        with mock.patch.object(client._mesh, "discover_nodes", lambda: setattr(client, "_workspace_id", "")):
             client.submit("m/echo", 7)
         self.assertEqual([body["workspaceId"] for _, body in mesh.runs.values()], ["W1"])
 
@@ -285,7 +285,7 @@ class ClientTest(unittest.TestCase):
 
     def test_a_run_that_cannot_begin_says_why(self):
         mesh, client = self.mesh()
-        with mock.patch.object(_runs, "POLL", 0.01), self.assertLogs("coflux", "WARNING") as logs:
+        with mock.patch.object(_runs, "POLL_TIMEOUT", 0.01), self.assertLogs("coflux", "WARNING") as logs:
             run = client.submit("m/slow", 1)
             with mesh.changed:
                 self.assertTrue(mesh.changed.wait_for(lambda: mesh.polls > 5, 30))
@@ -322,7 +322,7 @@ class ClientTest(unittest.TestCase):
 
     def test_what_nobody_can_ask_about_is_not_waited_for(self):
         _, client = self.mesh()
-        with mock.patch.object(_runs, "POLL", 0.01):
+        with mock.patch.object(_runs, "POLL_TIMEOUT", 0.01):
             client.submit("m/slow", 1)
             end = time.monotonic() + 30
             while client._watch._thread is not None:

@@ -344,7 +344,7 @@ class CodecTest(unittest.TestCase):
     def test_many_items_are_one_file(self):
         """Equal ones have equal keys. Where only people read them they stay JSON."""
         value = {"rows": [{"n": n, "text": str(n)} for n in range(100)], "more": [cf.Execution("R:2:1", "m", "t"), cf.Asset("Ax", cf.AssetMetadata("n", 2, 30))]}
-        with mock.patch.object(_encoder, "ITEMS", 200):
+        with mock.patch.object(_encoder, "MAX_ITEMS", 200):
             wire, got = self.both(value)
             self.assertEqual(got, value)
             self.assertEqual([reference[0] for reference in wire["references"]], ["execution", "asset", "fragment"])

@@ -18,21 +18,21 @@ class TablesTest(unittest.TestCase):
             table = wire["value"]["items"][1]["table"]
             self.assertEqual(table["columns"], ["region", "revenue", "day"])
             self.assertEqual(table["rows"][:2], [["eu", 0.5, "2026-12-24 00:00:00"], [None, 0.5, "2026-12-24 00:00:00"]])
-            self.assertEqual((len(table["rows"]), table["total"], table["width"]), (_dataframe_preview.ROWS, 1200, 3))
+            self.assertEqual((len(table["rows"]), table["total"], table["width"]), (_dataframe_preview.MAX_ROWS, 1200, 3))
             self.assertEqual(_codec.deserialize(wire)["sales"].shape, (1200, 3))
             self.assertNotIn("table", _codec.serialize(frame, directory, keyed=True)["value"])  # an argument, which nobody looks at
 
     def test_the_index_is_shown_if_it_says_something(self):
         frame = pandas.DataFrame({"a": ["x", "y"], "b": [1, 2], "c": [3.5, float("inf")]})
-        self.assertEqual(_dataframe_preview.shown(frame.set_index("a")), {"columns": ["a", "b", "c"], "rows": [["x", 1, 3.5], ["y", 2, "inf"]], "total": 2, "width": 3})
-        self.assertEqual(_dataframe_preview.shown(frame.set_index(["a", "b"]))["rows"], [["x", 1, 3.5], ["y", 2, "inf"]])
-        self.assertEqual(_dataframe_preview.shown(frame["b"])["columns"], ["b"])
+        self.assertEqual(_dataframe_preview.preview(frame.set_index("a")), {"columns": ["a", "b", "c"], "rows": [["x", 1, 3.5], ["y", 2, "inf"]], "total": 2, "width": 3})
+        self.assertEqual(_dataframe_preview.preview(frame.set_index(["a", "b"]))["rows"], [["x", 1, 3.5], ["y", 2, "inf"]])
+        self.assertEqual(_dataframe_preview.preview(frame["b"])["columns"], ["b"])
 
     def test_large_ones_are_cut(self):
-        table = _dataframe_preview.shown(pandas.DataFrame({f"column {i}": ["long " * 100] * 50 for i in range(3000)}))
-        self.assertEqual((len(table["columns"]), table["width"], table["total"]), (_dataframe_preview.COLUMNS, 3000, 50))
-        self.assertLessEqual(sum(len(str(row)) for row in table["rows"]), _dataframe_preview.BYTES)
-        self.assertIsNone(_dataframe_preview.shown(pandas.Timestamp("2026-12-24")))
+        table = _dataframe_preview.preview(pandas.DataFrame({f"column {i}": ["long " * 100] * 50 for i in range(3000)}))
+        self.assertEqual((len(table["columns"]), table["width"], table["total"]), (_dataframe_preview.MAX_COLUMNS, 3000, 50))
+        self.assertLessEqual(sum(len(str(row)) for row in table["rows"]), _dataframe_preview.MAX_BYTES)
+        self.assertIsNone(_dataframe_preview.preview(pandas.Timestamp("2026-12-24")))
 
     def test_any_cell_can_be_a_result(self):
         import numpy
@@ -42,5 +42,5 @@ class TablesTest(unittest.TestCase):
                 raise RuntimeError("no text")
 
         frame = pandas.DataFrame({"embedding": [numpy.array([1, 2]), numpy.array([3, 4])], "n": pandas.array([1, None], dtype="Int64"), "at": [pandas.NaT, None]})
-        self.assertEqual(_dataframe_preview.shown(frame)["rows"], [["[1 2]", 1, None], ["[3 4]", None, None]])
-        self.assertIsNone(_dataframe_preview.shown(pandas.DataFrame({"odd": [Odd()]})))
+        self.assertEqual(_dataframe_preview.preview(frame)["rows"], [["[1 2]", 1, None], ["[3 4]", None, None]])
+        self.assertIsNone(_dataframe_preview.preview(pandas.DataFrame({"odd": [Odd()]})))

@@ -87,5 +87,5 @@ class PathsTest(unittest.TestCase):
                 ({"absent": True}, "The deployment does not have absent."), ({"absent": False}, ""), ({".git": True}, ""),
                 ({os.path.join(self.root, "project/absent"): True}, "The deployment does not have absent."), ({"data": False}, "shop/data. For a folder"),
             ):  # fmt: skip
-                text = _error_hints.unseen(missed, flows, self.root)
+                text = _error_hints.for_missing_paths(missed, flows, self.root)
                 self.assertTrue(want in text if want else not text, text)

@@ -170,7 +170,7 @@ class MetricTest(EngineTest):
                 metric.record(1)
         cf.Metric("n", group=cf.MetricGroup("new", units="y")).record(1)  # the refused one left nothing behind
 
-    @mock.patch.object(_metrics, "PAUSE", 1000)
+    @mock.patch.object(_metrics, "PROGRESS_INTERVAL", 1000)
     def test_labels(self):
         self.answers["label"] = lambda params: {}
         cf.label(customer=4711, region=" eu\n", old=None)

@@ -155,8 +155,8 @@ class MapTest(EngineTest):
         self.assertEqual(self.context._outcomes, {})  # of which a million would fill the memory
 
     def test_quick_items_are_recognised_on_a_busy_mesh(self):
-        self.addCleanup(setattr, _map, "QUICK", _map.QUICK)
-        _map.QUICK = 0  # as if each result had come late
+        self.addCleanup(setattr, _map, "QUICK_CALL", _map.QUICK_CALL)
+        _map.QUICK_CALL = 0  # as if each result had come late
         self.assertEqual(double.map(range(20_000)), [2 * n for n in range(20_000)])
         self.assertEqual(self.batches()[0]["items"], 2)
         self.assertLess(len(self.calls), 2000)
@@ -190,7 +190,7 @@ class MapTest(EngineTest):
         self.addCleanup(setattr, _loader, "_seconds", 0.0)
         _loader._seconds = 5.0
         self.assertEqual(double.map(range(5000)), [2 * n for n in range(5000)])
-        self.assertEqual({call.get("items") for call in [*self.calls.values()][: _map.STEPS]}, {1})
+        self.assertEqual({call.get("items") for call in [*self.calls.values()][: _map.INITIAL_WINDOW]}, {1})
         self.assertLess(len(self.calls), 300)
         first = sorted(str(call["arguments"]) for call in self.calls.values())  # it is called again, in a process that did not import it
         _loader._seconds = 0.0
@@ -220,7 +220,7 @@ class MapTest(EngineTest):
         for _ in range(4):
             double.map(range(70))
         self.assertEqual({name for params in self.sent("checkpoint_update") for name in params["set"]}, {"_maps0", "_maps1"})
-        self.context.maps = _batch_sizes.MAPS
+        self.context.maps = _batch_sizes.MAX_BATCHED_MAPS
         self.calls.clear()
         self.assertEqual((len(double.map(range(300))), self.batches()), (300, []))
 
@@ -234,8 +234,8 @@ class MapTest(EngineTest):
                 list(double.imap(items))
 
     def test_batches_have_time_for_all_that_they_begin(self):
-        self.addCleanup(setattr, _map, "MANY", _map.MANY)
-        _map.MANY = 5  # as if there had been many steps
+        self.addCleanup(setattr, _map, "GROW_AFTER_STEPS", _map.GROW_AFTER_STEPS)
+        _map.GROW_AFTER_STEPS = 5  # as if there had been many steps
         double.with_timeout(2).map(range(20_000))
         for call in self.batches():
             settings = _codec.deserialize(call["arguments"][1])
@@ -309,7 +309,7 @@ class MapTest(EngineTest):
         self.assertEqual([call["items"] for call in self.batches()], [17, 17])
 
     def test_a_generator_that_is_slower_the_second_time_makes_the_same_batches(self):
-        cuts, cut = threading.Semaphore(0), _map.Mapping._cut
+        cuts, cut = threading.Semaphore(0), _map.ParallelMap._flush_partial
 
         def items():
             yield from range(70)
@@ -317,10 +317,10 @@ class MapTest(EngineTest):
                 cuts.acquire(timeout=20)
             yield from range(70, 98)
 
-        self.addCleanup(setattr, _map.Mapping, "_cut", cut)
-        self.addCleanup(setattr, _map, "SECONDS", _map.SECONDS)
-        _map.Mapping._cut = lambda mapping, waited: (cut(mapping, waited), mapping._lot and cuts.release())
-        _map.SECONDS = 0.01
+        self.addCleanup(setattr, _map.ParallelMap, "_flush_partial", cut)
+        self.addCleanup(setattr, _map, "BATCH_SECONDS", _map.BATCH_SECONDS)
+        _map.ParallelMap._flush_partial = lambda mapping, waited: (cut(mapping, waited), mapping._pending and cuts.release())
+        _map.BATCH_SECONDS = 0.01
         self.context.checkpoints = {"_maps0": _codec.serialize({0: ((64, 17), 96)}, self.directory.name)}
         self.assertEqual(len(list(double.imap(items()))), 98)
         self.assertEqual([call["items"] for call in self.batches()], [17, 17])
@@ -341,7 +341,7 @@ class MapTest(EngineTest):
         results.close()
         while _thread._count() > threads:
             time.sleep(0.01)
-        self.assertLess(next(taken), 2 * _map.HELD)
+        self.assertLess(next(taken), 2 * _map.MAX_PENDING_ITEMS)
         self.assertIn(len(self.sent("cancel")), (1, 2))
 
     def test_results_do_not_wait_for_items_that_come_later(self):

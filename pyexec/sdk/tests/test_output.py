@@ -70,7 +70,7 @@ class OutputTest(EngineTest):
             "Windows lines": (["a\r\n", "b\r\n"], ["a", "b"]),
         }
         for name, (texts, want) in cases.items():
-            with self.subTest(name), mock.patch.object(_output, "PROGRESS_EVERY", float("inf")):
+            with self.subTest(name), mock.patch.object(_output, "PROGRESS_INTERVAL", float("inf")):
                 self.said.clear()
                 for text in texts:
                     self.stream.write(text)
@@ -79,7 +79,7 @@ class OutputTest(EngineTest):
                 self.assertEqual([line for _, line, _ in self.lines()], want)
 
     def test_long_progress_is_seen(self):
-        with mock.patch.object(_output, "PROGRESS_EVERY", 0):
+        with mock.patch.object(_output, "PROGRESS_INTERVAL", 0):
             for text in ("\r 1%", "\r 2%"):
                 self.stream.write(text)
                 self.stream.flush()

@@ -32,7 +32,7 @@ class VersionsTest(unittest.TestCase):
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
         self.directory = directory.name
-        for patch in (mock.patch.dict(sys.modules, tables=tables), mock.patch.object(_package_versions, "_TABLES", ("tables",))):
+        for patch in (mock.patch.dict(sys.modules, tables=tables), mock.patch.object(_package_versions, "_SHAPED_PACKAGES", ("tables",))):
             patch.start()
             self.addCleanup(patch.stop)
 
@@ -71,6 +71,6 @@ class VersionsTest(unittest.TestCase):
     def test_a_large_value_that_contains_itself(self):
         value = [None] * 9
         value[0] = value
-        with mock.patch.object(_encoder, "ITEMS", 5):
+        with mock.patch.object(_encoder, "MAX_ITEMS", 5):
             read = self.pass_on(value, "3.0")
         self.assertIs(read[0], read)

@@ -81,7 +81,7 @@ def hashed_names(public):
     """Returns the names by which Cache(code=True) hashes what a task may use of this package."""
     values = [getattr(coflux, name) for name in public]
     values += [coflux.new_files("/a"), coflux.Checkpoint("a")]
-    hasher = _hash._Reach()
+    hasher = _hash._Hasher()
     hasher.visit(values)
     return [line for line in hasher.lines if line.startswith("coflux.")]
 
@@ -111,7 +111,7 @@ class StoredData(unittest.TestCase):
         for name, value in samples().items():
             if name != "closure":
                 with self.subTest(name):
-                    loaded = _fragments.copied(value)[0]
+                    loaded = _fragments.round_trip(value)[0]
                     old = _fragments._load(base64.b64decode(self.stored["pickles"][name]))
                     self.assertIs(type(old), type(loaded))
                     self.assertEqual(state(old), state(loaded))

@@ -25,7 +25,7 @@ class StreamTest(EngineTest):
         self.answers["stream_register"] = lambda params: {"id": f"R:1_{params['position']}", "index": params["position"], "head": -1}
         _streams._writers.clear()
 
-    def hear(self, method, **params):
+    def read_pending(self, method, **params):
         self.out.write(json.dumps({"method": method, "params": params}).encode() + b"\n")
 
     def written(self):
@@ -50,8 +50,8 @@ class StreamTest(EngineTest):
         self.assertEqual(stream.id, "R:1_0")
         self.sent("")
         self.assertEqual(made, [])
-        self.hear("stream_demand", index=0, n=2)
-        self.hear("stream_demand", index=0, n=2)
+        self.read_pending("stream_demand", index=0, n=2)
+        self.read_pending("stream_demand", index=0, n=2)
         self.assertEqual(self.written(), [
             *(("stream_append", {"index": 0, "sequence": n, "value": inline(n)}) for n in range(3)), ("stream_close", {"index": 0}),
         ])
@@ -59,7 +59,7 @@ class StreamTest(EngineTest):
 
     def test_iterators_that_stay_in_their_process(self):
         stream = _target.run(lambda: csv.DictReader(["a,b", "1,2", "3,4"]), (), {})
-        self.hear("stream_demand", index=0, n=9)
+        self.read_pending("stream_demand", index=0, n=9)
         self.assertEqual([params["value"]["value"]["items"] for name, params in self.written() if name == "stream_append"], [["a", "1", "b", "2"], ["a", "3", "b", "4"]])
         self.assertIsInstance(stream, cf.Stream)
         for other in (zip([1], [2]), itertools.chain([1]), sqlite3.connect(":memory:").execute("SELECT 1"), open(__file__)):
@@ -69,7 +69,7 @@ class StreamTest(EngineTest):
     def test_options(self):
         for options in ({"buffer": 3, "timeout": 2}, {"buffer": None}):
             cf.stream((n for n in ()), **options)
-        self.hear("stream_demand", index=0, n=1)
+        self.read_pending("stream_demand", index=0, n=1)
         self.written()
         self.assertEqual(self.sent("stream_register"), [{"position": 0, "buffer": 3, "timeout_ms": 2000}, {"position": 1}])
         for wrong in ({"buffer": -1}, {"buffer": True}, {"timeout": 0}):
@@ -84,7 +84,7 @@ class StreamTest(EngineTest):
         for options in ({}, {"buffer": 0}, {"buffer": None}, {"timeout": None}, {"timeout": 1}):
             cf.stream((n for n in ()), **options)
         for index in (0, 1, 3, 4):
-            self.hear("stream_demand", index=index, n=1)
+            self.read_pending("stream_demand", index=index, n=1)
         self.written()
         self.assertEqual([(p.get("buffer"), p.get("timeout_ms")) for p in self.sent("stream_register")], [(7, 5000), (0, 5000), (None, 5000), (7, None), (7, 1000)])
 
@@ -125,8 +125,8 @@ class StreamTest(EngineTest):
                 ended.append(True)
 
         cf.stream(endless())
-        self.hear("stream_demand", index=0, n=1)
-        self.hear("stream_force_close", index=0, reason="timeout")
+        self.read_pending("stream_demand", index=0, n=1)
+        self.read_pending("stream_force_close", index=0, reason="timeout")
         self.assertEqual([name for name, _ in self.written()], ["stream_append"])
         self.assertEqual(ended, [True])
 
@@ -143,7 +143,7 @@ class StreamTest(EngineTest):
 
         cf.stream(endless(), buffer=None)
         begun.wait(10)
-        self.hear("stream_force_close", index=0, reason="timeout")
+        self.read_pending("stream_force_close", index=0, reason="timeout")
         self.written()
         self.assertEqual(ended, [True])
 
@@ -158,8 +158,8 @@ class StreamTest(EngineTest):
 
     def read(self, stream, items, reason="complete", error=None, number=0):
         read = iter(stream)
-        self.hear("stream_items", subscription_id=number, items=[[n, inline(n)] for n in items])
-        self.hear("stream_closed", subscription_id=number, reason=reason, error=error)
+        self.read_pending("stream_items", subscription_id=number, items=[[n, inline(n)] for n in items])
+        self.read_pending("stream_closed", subscription_id=number, reason=reason, error=error)
         return read
 
     def test_a_reader(self):
@@ -189,10 +189,10 @@ class StreamTest(EngineTest):
         async def read():
             tasks = [asyncio.ensure_future(first(number)) for number in range(last + 1)]
             await asyncio.sleep(0)  # all of them begin
-            self.hear("stream_items", subscription_id=last, items=[[0, inline("x")]])
+            self.read_pending("stream_items", subscription_id=last, items=[[0, inline("x")]])
             done, _ = await asyncio.wait(tasks, timeout=10, return_when=asyncio.FIRST_COMPLETED)
             for number in range(last):
-                self.hear("stream_closed", subscription_id=number, reason="complete", error=None)
+                self.read_pending("stream_closed", subscription_id=number, reason="complete", error=None)
             await asyncio.gather(*tasks)
             return [task.result() for task in done]
 
@@ -218,7 +218,7 @@ class StreamTest(EngineTest):
 
         # The next attempt goes on there, and what it changes is not kept if it leaves the loop with the item.
         self.said.clear()
-        self.context.channel.heard = None
+        self.context.channel.on_notification = None
         with cf.suspense():
             for _ in self.read(cf.Stream("R:2_0"), [3, 4]):
                 total.set(100)

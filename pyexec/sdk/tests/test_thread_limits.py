@@ -20,7 +20,7 @@ openmp.omp_set_num_threads(5)
 if sys.argv[2] == "moved":  # as pip does first
     folder = os.rename(folder, folder + "~") or folder + "~"
 shutil.rmtree(folder)
-_thread_limits.bound(1.5)
+_thread_limits.apply(1.5)
 print(openmp.omp_get_max_threads())
 """
 

@@ -10,7 +10,7 @@ import tempfile
 import unittest
 import warnings
 
-from coflux._runtime._write_guard import Drafts
+from coflux._runtime._write_guard import WriteGuard
 
 
 class DraftsTest(unittest.TestCase):
@@ -19,7 +19,7 @@ class DraftsTest(unittest.TestCase):
         self.addCleanup(folder.cleanup)
         self.path = pathlib.Path(folder.name, "result.csv")
         self.path.write_text("yesterday")
-        self.drafts = Drafts()
+        self.drafts = WriteGuard()
         self.addCleanup(lambda: self.drafts.end())
 
     def test_a_file_that_stays_open_keeps_its_content(self):
@@ -31,7 +31,7 @@ class DraftsTest(unittest.TestCase):
             self.drafts.end()
             out.close()
             self.assertEqual(self.path.read_text(), "yesterday", mode)
-            self.drafts = Drafts()
+            self.drafts = WriteGuard()
 
     def test_a_file_that_is_mapped_keeps_its_content(self):
         with open(self.path, "wb+") as out:

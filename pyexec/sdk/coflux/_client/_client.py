@@ -14,10 +14,10 @@ from typing import Any, overload
 
 from coflux import _costs
 from coflux._client import _cost_report, _credentials, _values
-from coflux._client._runs import Run, Watch
+from coflux._client._runs import Run, RunPoller
 from coflux._client._transport import Call, Mesh, Refusal, parse
 from coflux._generic import P, T
-from coflux._labels import texts
+from coflux._labels import encode_labels
 from coflux._options import priority as _checked_priority
 from coflux._target import Target
 
@@ -80,7 +80,7 @@ class Client:
         self._key: str | None = None
         self._priority: int | None = None
         self._labels: dict[str, str] = {}
-        self._watch = Watch(self)
+        self._watch = RunPoller(self)
 
     @overload
     def submit(self, workflow: Target[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Run[T]: ...
@@ -127,7 +127,7 @@ class Client:
             "namedArguments": {key: _values.send(self._mesh, workspace, value, source) for key, value in kwargs.items()},
             "idempotencyKey": self._key,
         }
-        return Run(self, self._change("/api/submit_workflow", body)["runId"])
+        return Run(self, self._post_once("/api/submit_workflow", body)["runId"])
 
     @overload
     async def asubmit(self, workflow: Target[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Run[T]: ...
@@ -165,7 +165,7 @@ class Client:
         labels: a name and a value each, as for label().
         """
         client = copy.copy(self)
-        client._labels = {name: text for name, text in {**self._labels, **texts(labels)}.items() if text}
+        client._labels = {name: text for name, text in {**self._labels, **encode_labels(labels)}.items() if text}
         return client
 
     def run(self, run_id: str) -> Run[Any]:
@@ -207,7 +207,7 @@ class Client:
                 kind = TypeError
             raise kind(str(refusal)) from refusal
 
-    def _change(self, path: str, body: dict[str, Any]) -> Any:
+    def _post_once(self, path: str, body: dict[str, Any]) -> Any:
         """Asks for something that must not happen twice, by an id that the mesh remembers."""
         body["requestId"] = _ulid(time.time_ns() // 1_000_000)
         try:
@@ -227,7 +227,7 @@ class Client:
             found = self._existing_workspace()
             if not found and create:
                 try:
-                    found = self._change("/api/create_workspace", {"name": self._workspace})["id"]
+                    found = self._post_once("/api/create_workspace", {"name": self._workspace})["id"]
                 except RuntimeError:
                     found = self._existing_workspace()  # another client may have been faster
                     if not found:
@@ -235,14 +235,14 @@ class Client:
             if not found:
                 raise LookupError(f"the workspace {self._workspace} does not exist")
             self._workspace_id = found
-            self._mesh.learn()
+            self._mesh.discover_nodes()
         return found
 
     def _existing_workspace(self) -> str:
         known = self._ask("GET", "/topics/workspaces")
         return next((key for key, found in known.items() if found["name"] == self._workspace and found["state"] != "archived"), "")
 
-    def _standing(self, runs: Sequence[str], wait: float = 0, call: Call | None = None) -> dict[str, Any]:
+    def _run_statuses(self, runs: Sequence[str], wait: float = 0, call: Call | None = None) -> dict[str, Any]:
         body = {"workspaceId": self._find_workspace(), "runIds": runs, "timeoutMs": int(wait * 1000)}
         return self._ask("POST", "/api/await_runs", body, wait=wait, call=call)["runs"]  # type: ignore[no-any-return]
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from coflux import _costs, _errors, _local
 from coflux._client import _cost_report, _values
-from coflux._client._transport import Call, Ended
+from coflux._client._transport import Call, Aborted
 from coflux._serialization import _codec
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ T = TypeVar("T")
 O = TypeVar("O")
 
 # Seconds after which a node says how runs stand that are not over, and the number of runs that one request waits for.
-POLL, MANY = 5.0, 1000
+POLL_TIMEOUT, MAX_RUNS_PER_POLL = 5.0, 1000
 
 _log = logging.getLogger("coflux")
 
@@ -40,7 +40,7 @@ class Run(concurrent.futures.Future[T]):
         super().__init__()
         self.id = run_id
         self._client = client
-        self._told: set[str] = set()  # the reasons for which it is queued
+        self._logged_reasons: set[str] = set()  # the reasons for which it is queued
         self._decoding = threading.Lock()
         self._decoded: list[T] = []  # the value, once it was asked for
         self.set_running_or_notify_cancel()
@@ -79,11 +79,11 @@ class Run(concurrent.futures.Future[T]):
     async def _awaited(self) -> T:
         """As result(). If the waiting task is cancelled, the run goes on."""
         loop = asyncio.get_running_loop()
-        over = loop.create_future()
+        finished = loop.create_future()
 
         def wake() -> None:
-            if not over.done():
-                over.set_result(None)
+            if not finished.done():
+                finished.set_result(None)
 
         def ended(_: object) -> None:
             try:
@@ -92,7 +92,7 @@ class Run(concurrent.futures.Future[T]):
                 pass  # the loop was closed, so nothing waits any more
 
         self.add_done_callback(ended)
-        await over
+        await finished
         return await asyncio.to_thread(self.result)  # the value may have to be fetched
 
     def add_done_callback(self, fn: Callable[[concurrent.futures.Future[T]], object]) -> None:
@@ -107,10 +107,10 @@ class Run(concurrent.futures.Future[T]):
 
     def cancel(self) -> bool:
         """Cancels the run with all that it has called. Returns False if it was over. Its result is ExecutionCancelled then."""
-        standing = self._now()
-        if standing.get("result") is not None:
+        status = self._fetch_status()
+        if status.get("result") is not None:
             return False
-        body = {"workspaceId": self._client._find_workspace(), "executionId": standing["executionId"]}
+        body = {"workspaceId": self._client._find_workspace(), "executionId": status["executionId"]}
         self._client._ask("POST", "/api/cancel_execution", body)
         return True
 
@@ -121,13 +121,13 @@ class Run(concurrent.futures.Future[T]):
     @property
     def status(self) -> str:
         """How the run stands now: queued, running, completed, failed, cancelled or abandoned."""
-        return str(self._now()["status"])
+        return str(self._fetch_status()["status"])
 
-    def _now(self) -> dict[str, Any]:
-        standing: dict[str, Any] = self._client._standing([self.id])[self.id]
-        if standing["status"] == "missing":
-            raise LookupError(*standing["reasons"])
-        return standing
+    def _fetch_status(self) -> dict[str, Any]:
+        status: dict[str, Any] = self._client._run_statuses([self.id])[self.id]
+        if status["status"] == "missing":
+            raise LookupError(*status["reasons"])
+        return status
 
     def logs(self) -> list[str]:
         """The lines that the run has printed and logged until now, the oldest first. Those of workflows that it called are not among them."""
@@ -139,7 +139,7 @@ class Run(concurrent.futures.Future[T]):
                 values = {key: _codec.decode(value.get("data", "..."), []) for key, value in entry["values"].items()}
                 template = entry["template"] or ""
                 others = [f"{key}={value}" for key, value in values.items() if f"{{{key}}}" not in template]
-                lines.append(" ".join([_local.filled(template, values), *others]).strip())
+                lines.append(" ".join([_local.fill_template(template, values), *others]).strip())
             if not page["cursor"]:
                 return lines
             query["after"] = page["cursor"]
@@ -158,7 +158,7 @@ class Run(concurrent.futures.Future[T]):
         return f"<Run {self.id}>"
 
 
-class Watch:
+class RunPoller:
     """One thread that waits for the runs of a client to which the program still refers. It ends when there are none."""
 
     def __init__(self, client: Client) -> None:
@@ -192,9 +192,9 @@ class Watch:
                 self._kept.add(run)
 
     def _wait(self) -> None:
-        patient = True
+        blocking = True
         while True:
-            time.sleep(min(len(self._runs), MANY) / 20_000)  # many are submitted, and end, together
+            time.sleep(min(len(self._runs), MAX_RUNS_PER_POLL) / 20_000)  # many are submitted, and end, together
             with self._lock:
                 runs = list(self._runs)
                 if not runs:
@@ -202,10 +202,10 @@ class Watch:
                     return
                 self._call = Call()
             try:
-                self._look(runs, patient)
-                patient = True
-            except Ended:
-                patient = False  # the next look does not wait, so that outcomes arrive however often runs are added
+                self._poll(runs, blocking)
+                blocking = True
+            except Aborted:
+                blocking = False  # the next look does not wait, so that outcomes arrive however often runs are added
             except ConnectionError as exc:
                 for run in runs:
                     self._end(run, ConnectionError(f"run {run.id} may go on, but {exc}"))
@@ -214,32 +214,32 @@ class Watch:
                     self._end(run, exc)
             del runs
 
-    def _look(self, runs: list[Run[Any]], patient: bool) -> None:
+    def _poll(self, runs: list[Run[Any]], blocking: bool) -> None:
         """Learns how the runs stand; a patient look waits for the first outcome."""
         ids = list({run.id for run in runs})
-        for first in range(0, len(ids), MANY):
-            some = ids[first : first + MANY]
-            if patient:
-                found = self._client._standing(some, POLL if len(ids) <= MANY else 0.1, self._call)
+        for first in range(0, len(ids), MAX_RUNS_PER_POLL):
+            some = ids[first : first + MAX_RUNS_PER_POLL]
+            if blocking:
+                found = self._client._run_statuses(some, POLL_TIMEOUT if len(ids) <= MAX_RUNS_PER_POLL else 0.1, self._call)
             else:
-                found = self._client._standing(some)
-            self._learn(found, runs)
-        self._client._mesh.learn()
+                found = self._client._run_statuses(some)
+            self._update(found, runs)
+        self._client._mesh.discover_nodes()
 
-    def _learn(self, standings: dict[str, Any], runs: list[Run[Any]]) -> None:
+    def _update(self, statuses: dict[str, Any], runs: list[Run[Any]]) -> None:
         for run in runs:
-            standing = standings.get(run.id, {})
-            if standing.get("status") == "missing":
-                self._end(run, LookupError(*standing["reasons"]))
-            elif standing.get("result") is not None:
+            status = statuses.get(run.id, {})
+            if status.get("status") == "missing":
+                self._end(run, LookupError(*status["reasons"]))
+            elif status.get("result") is not None:
                 try:
-                    self._end(run, _values.failure(standing), standing)
+                    self._end(run, _values.failure(status), status)
                 except Exception as exc:
                     self._end(run, exc)
             else:
-                for reason in standing.get("reasons", ()):
-                    if reason not in run._told:
-                        run._told.add(reason)
+                for reason in status.get("reasons", ()):
+                    if reason not in run._logged_reasons:
+                        run._logged_reasons.add(reason)
                         _log.warning("run %s is queued: %s", run.id, reason)
 
     def _end(self, run: Run[Any], raised: BaseException | None, outcome: object = None) -> None:

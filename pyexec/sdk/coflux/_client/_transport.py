@@ -24,13 +24,13 @@ if TYPE_CHECKING:
 
 # Seconds for a connection; for a reply, beyond the time that the node was asked to wait; and for a file, which the node may have to copy to
 # other nodes or to fetch from them.
-CONNECT, REPLY, FILE = 5.0, 15.0, 75.0
+CONNECT_TIMEOUT, REPLY_TIMEOUT, FILE_TIMEOUT = 5.0, 15.0, 75.0
 
 # Seconds for a first contact, because a wrong address should be reported soon, and until the mesh is asked for its nodes again.
-FIRST_CONTACT, RELEARN = 1.0, 60.0
+FIRST_CONTACT_TIMEOUT, DISCOVERY_INTERVAL = 1.0, 60.0
 
 # With these another node may do better: a gateway reaches no node, the node has no majority, it took too long, its disk is full.
-ELSEWHERE = (502, 503, 504, 507)
+FAILOVER_STATUSES = (502, 503, 504, 507)
 
 
 class Node(NamedTuple):
@@ -74,7 +74,7 @@ class Call:
                 pass  # it has ended by itself
 
 
-class Ended(Exception):
+class Aborted(Exception):
     """Another thread has ended the call."""
 
 
@@ -118,17 +118,17 @@ class Mesh:
     """Sends requests to the node that answered last, and to the others of the mesh when it does not answer."""
 
     def __init__(
-        self, nodes: Iterable[Node], headers: Mapping[str, str], patience: float, mesh: bytes = b"", others: Iterable[Node] = ()
+        self, nodes: Iterable[Node], headers: Mapping[str, str], retry_timeout: float, mesh: bytes = b"", others: Iterable[Node] = ()
     ) -> None:
         self._given = list(nodes)
         self._mesh = mesh  # as the token names it (_client/_credentials.py)
         self._contexts: dict[Node, ssl.SSLContext] = {}
         self._pinned: ssl.SSLContext | None = None  # of all nodes of the mesh
         self._headers = {"Accept": "application/json", **headers}
-        self._patience = patience
+        self._retry_timeout = retry_timeout
         self._lock = threading.Lock()
         self._nodes = [*self._given, *others]
-        self._learned = 0.0  # when the mesh was asked for its nodes
+        self._discovered_at = 0.0  # when the mesh was asked for its nodes
         self._reached = False
 
     def ask(
@@ -140,7 +140,7 @@ class Mesh:
         file: str = "",
         to: str = "",
         wait: float = 0,
-        patience: float | None = None,
+        retry_timeout: float | None = None,
         call: Call | None = None,
     ) -> Any:
         """The decoded reply. The same request may arrive several times.
@@ -150,8 +150,8 @@ class Mesh:
         how many seconds others end, if not after those of the mesh.
         """
         data = None if body is None else _json.dumps(body)
-        patience = self._patience if patience is None else patience
-        last_heard, pause, refusal = time.monotonic(), 0.05, None
+        retry_timeout = self._retry_timeout if retry_timeout is None else retry_timeout
+        last_response, pause, refusal = time.monotonic(), 0.05, None
         required = _compat.required(method, path, body)
         undecided = False  # an attempt may have been executed, although it failed
         while True:
@@ -166,7 +166,7 @@ class Mesh:
                     raise Refusal(409, exc.document(str(node), undecided and method != "GET")) from None
                 except (OSError, http.client.HTTPException) as exc:
                     if attempt.ended:
-                        raise Ended from None
+                        raise Aborted from None
                     undecided = undecided or attempt.connected
                     failures.append(f"{node} ({_reason(exc)})")
                     continue
@@ -177,26 +177,26 @@ class Mesh:
                 refusal = Refusal(status, _document(reply))
                 if status == 421 and node not in self._given:  # it does not go by the address that the others know
                     continue
-                if status not in ELSEWHERE:
+                if status not in FAILOVER_STATUSES:
                     self._prefer(node)
                     raise refusal
                 undecided = undecided or status in (502, 504) or refusal.code == "no_quorum"
                 if wait:
-                    last_heard = time.monotonic()
-            if time.monotonic() - last_heard > (patience if self._reached else min(FIRST_CONTACT, patience)):
+                    last_response = time.monotonic()
+            if time.monotonic() - last_response > (retry_timeout if self._reached else min(FIRST_CONTACT_TIMEOUT, retry_timeout)):
                 hint = "" if self._reached else ": is a node running there? COFLUX_HOST or the client's address names another"
                 raise refusal or ConnectionError(f"no node of the mesh answers; tried {', '.join(failures)}{hint}")
             time.sleep(pause)
             pause = min(2 * pause, 1.0)
 
-    def learn(self) -> None:
+    def discover_nodes(self) -> None:
         """Asks for the other nodes, unless that was done a short time ago."""
         secure = any(node.scheme == "https" for node in self._given)
-        if self._learned and time.monotonic() - self._learned < RELEARN or secure and self._pinned is None:
+        if self._discovered_at and time.monotonic() - self._discovered_at < DISCOVERY_INTERVAL or secure and self._pinned is None:
             return  # behind a proxy that encrypts, only the given address is safe
-        self._learned = time.monotonic()
+        self._discovered_at = time.monotonic()
         try:
-            known = self.ask("GET", "/api/nodes", patience=0)["nodes"]
+            known = self.ask("GET", "/api/nodes", retry_timeout=0)["nodes"]
         except (OSError, Refusal):
             return  # those that are known have to do
         found = [parse(node["http"], secure) for node in known if node["http"] and node["state"] != "gone" and node["role"] != "other mesh"]
@@ -240,9 +240,9 @@ class Mesh:
         try:
             connection.connect()
             call.connected = True
-            connection.sock.settimeout(wait + (FILE if file or to else REPLY))
+            connection.sock.settimeout(wait + (FILE_TIMEOUT if file or to else REPLY_TIMEOUT))
             if call.ended:
-                raise Ended
+                raise Aborted
             if file:
                 with open(file, "rb") as content:
                     headers["Content-Length"] = str(os.path.getsize(file))
@@ -272,14 +272,14 @@ def _connection(
     if proxy is None:
         if node.host.endswith(".localhost"):  # not every system resolves these
             headers["Host"] = f"{node.host}:{node.port}"
-            return kind("localhost", node.port, timeout=CONNECT), node.path + path
-        return kind(node.host, node.port, timeout=CONNECT), node.path + path
+            return kind("localhost", node.port, timeout=CONNECT_TIMEOUT), node.path + path
+        return kind(node.host, node.port, timeout=CONNECT_TIMEOUT), node.path + path
     through = urllib.parse.urlsplit(proxy if "://" in proxy else f"http://{proxy}")
     allowed = {}
     if through.username:
         user = f"{urllib.parse.unquote(through.username)}:{urllib.parse.unquote(through.password or '')}"
         allowed["Proxy-Authorization"] = f"Basic {base64.b64encode(user.encode()).decode()}"
-    connection = kind(through.hostname or "", through.port or 80, timeout=CONNECT)
+    connection = kind(through.hostname or "", through.port or 80, timeout=CONNECT_TIMEOUT)
     if node.scheme == "https":
         connection.set_tunnel(node.host, node.port, allowed)
         return connection, node.path + path

@@ -18,10 +18,10 @@ from coflux._client._transport import Mesh
 from coflux._serialization import _codec
 
 # For how many seconds a node waits for the next item of a stream before it says that there is none.
-WAIT = 30.0
+STREAM_POLL_TIMEOUT = 30.0
 
 # After how many seconds of work on an item the reader of a stream says that it is still there. Nodes end streams that had no reader for two minutes.
-PRESENT = 30.0
+KEEPALIVE_INTERVAL = 30.0
 
 # The fields of a reference in documents, in the order of the adapter protocol.
 _REFERENCES = {
@@ -35,7 +35,7 @@ _REFERENCES = {
 def send(mesh: Mesh, workspace: str, value: object, source: str) -> list[str]:
     """An argument for a submission. source begins the sentence that refuses what cannot be sent."""
     keep = functools.cache(lambda path: _upload_file(mesh, workspace, path))
-    with tempfile.TemporaryDirectory(prefix="coflux-") as directory, _files.passing(keep):
+    with tempfile.TemporaryDirectory(prefix="coflux-") as directory, _files.uploading(keep):
         wire = _codec.serialize(value, directory, source=source, keyed=True, canonical=True)
         document: dict[str, object] = {"exact": wire.get("exact", ""), "cacheKey": wire.get("key", "")}
         if "canonical" in wire:
@@ -89,7 +89,7 @@ def _upload(mesh: Mesh, path: str) -> str:
 def receive(mesh: Mesh, run: dict[str, Any], workspace: str) -> Any:
     """The value of a run that has ended with one."""
     document = run["result"]["value"]
-    _note_streams(mesh, workspace, document.get("data"))
+    _register_streams(mesh, workspace, document.get("data"))
     return _value(mesh, document, run.get("exact"))
 
 
@@ -116,18 +116,18 @@ def _references(mesh: Mesh, documents: list[dict[str, Any]], download: Callable[
         if document["type"] == "fragment":
             document["blobKey"] = download(document["blobKey"])
         elif document["type"] == "asset":
-            _local.context.elsewhere[document["assetId"]] = mesh
+            _local.context.remote_assets[document["assetId"]] = mesh
         references.append([document["type"], *(document.get(name) for name in _REFERENCES[document["type"]])])
     return references
 
 
-def _note_streams(mesh: Mesh, workspace: str, data: Any) -> None:
+def _register_streams(mesh: Mesh, workspace: str, data: Any) -> None:
     """Has this process know where it can read the streams of a value."""
     if isinstance(data, dict) and data.get("type") == "stream":
         _local.context.streams[data["id"]] = lambda *part: _items(mesh, workspace, data["id"], *part)
     elif isinstance(data, (dict, list)):
         for part in data.values() if isinstance(data, dict) else data:
-            _note_streams(mesh, workspace, part)
+            _register_streams(mesh, workspace, part)
 
 
 def _items(mesh: Mesh, workspace: str, stream: str, start: int, stop: int | None, step: int) -> Iterator[Any]:
@@ -138,30 +138,30 @@ def _items(mesh: Mesh, workspace: str, stream: str, start: int, stop: int | None
         query = {"workspaceId": workspace, "streamId": stream, "from": position, "timeoutMs": int(wait * 1000)}
         return mesh.ask("GET", f"/api/read_stream?{urllib.parse.urlencode(query)}", wait=wait)
 
-    over = threading.Event()
-    threading.Thread(target=_stay, args=(over, ask), name=f"reads {stream}", daemon=True).start()
+    finished = threading.Event()
+    threading.Thread(target=_keep_alive, args=(finished, ask), name=f"reads {stream}", daemon=True).start()
     try:
         while stop is None or position < stop:
-            page = ask(WAIT)
+            page = ask(STREAM_POLL_TIMEOUT)
             end = page["ended"]
             if end is not None:
                 if end["reason"] == "complete":
                     return
                 error = end["error"]
                 if error is None or end["reason"] != "errored":
-                    raise _errors.closed(end["reason"], error)
+                    raise _errors.stream_closed(end["reason"], error)
                 raise _failures.rebuild(error["type"], error["message"], end.get("exact"), _traceback(error["frames"]), end.get("where", ""))
             for item in page["items"][::step]:
                 if stop is None or position < stop:
                     yield _value(mesh, item["value"], item.get("exact"))
                     position += step
     finally:
-        over.set()
+        finished.set()
 
 
-def _stay(over: threading.Event, ask: Callable[[float], Any]) -> None:
+def _keep_alive(finished: threading.Event, ask: Callable[[float], Any]) -> None:
     """Says from time to time that a stream has a reader. The program may work on an item for long, and a stream without readers ends."""
-    while not over.wait(PRESENT):
+    while not finished.wait(KEEPALIVE_INTERVAL):
         try:
             ask(0)
         except Exception:

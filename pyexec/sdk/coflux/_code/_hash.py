@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 _LIBRARY = os.path.join(os.path.dirname(os.__file__), "")
 _PLAIN = (bool, int, float, complex, str, bytes, slice, type(None), type(...), os.PathLike)
-_MOST = 1000  # of larger collections only the size counts: they are data
+_MAX_ITEMS = 1000  # of larger collections only the size counts: they are data
 
 _digests: dict[Any, str] = {}
 
@@ -33,13 +33,13 @@ def digest(fn: Any) -> str:
     if fn not in _digests:
         import hashlib
 
-        reach = _Reach()
-        reach.visit(fn)
-        _digests[fn] = hashlib.sha256("\n".join(reach.lines).encode("utf-8", "surrogatepass")).hexdigest()[:16]
+        hasher = _Hasher()
+        hasher.visit(fn)
+        _digests[fn] = hashlib.sha256("\n".join(hasher.lines).encode("utf-8", "surrogatepass")).hexdigest()[:16]
     return _digests[fn]
 
 
-class _Reach:
+class _Hasher:
     def __init__(self) -> None:
         self.lines: list[str] = []
         self._seen: dict[Any, Any] = {}  # by id or name; what it holds stays alive, so that no id comes twice
@@ -76,7 +76,7 @@ class _Reach:
 
     def _collection(self, value: Any) -> None:
         self.lines.append(f"{type(value).__name__} {len(value)}")
-        if len(value) > _MOST:
+        if len(value) > _MAX_ITEMS:
             return
         if isinstance(value, dict):
             value = [part for item in value.items() for part in item]
@@ -106,7 +106,7 @@ class _Reach:
         names = set(_names(code))
         for name in sorted(names & fn.__globals__.keys()):
             self._named(name, fn.__globals__[name], names)
-        self._late(code, fn.__globals__.get("__package__") or "")
+        self._deferred_imports(code, fn.__globals__.get("__package__") or "")
 
     def _named(self, name: str, value: Any, names: set[str]) -> None:
         """A global, or what a function uses of a module."""
@@ -138,7 +138,7 @@ class _Reach:
             elif doc is None or constant != doc:
                 self.visit(constant)
 
-    def _late(self, code: CodeType, package: str) -> None:
+    def _deferred_imports(self, code: CodeType, package: str) -> None:
         """The modules that the code imports when it runs."""
         imported = {*_snapshot.imports(code)}
         outer = {"", package, *imported, *(f"{package}.{name}" for name in imported)}
@@ -148,7 +148,7 @@ class _Reach:
                 inner, home = found
                 self.lines.append(name)
                 self._code(inner)
-                self._late(inner, home)
+                self._deferred_imports(inner, home)
 
 
 def _names(code: CodeType) -> Iterator[str]:

@@ -75,13 +75,13 @@ class Recorder:
             self.imports.update(imported.split("."))
 
     def finish(self) -> None:
-        while self._record_late():
+        while self._record_deferred():
             pass
         index = {"version": _VERSION, "modules": self.modules, "places": self.places}
         with open(os.path.join(self.directory, "index.json"), "wb") as out:
             out.write(_json.dumps(index))
 
-    def _record_late(self) -> bool:
+    def _record_deferred(self) -> bool:
         """Records modules that functions may import when they run; False if there are no more.
 
         These are all that lie beside an imported module in its package, and of the search path those that import statements name.
@@ -94,10 +94,10 @@ class Recorder:
         known = len(self.modules)
         for prefix, directories in places.items():
             for directory in directories:
-                self._record_beside(prefix, directory)
+                self._record_siblings(prefix, directory)
         return len(self.modules) > known
 
-    def _record_beside(self, prefix: str, directory: str) -> None:
+    def _record_siblings(self, prefix: str, directory: str) -> None:
         try:
             entries = sorted(os.listdir(directory))
         except OSError:
@@ -113,7 +113,7 @@ class Recorder:
             elif not suffix and named:
                 self._record_file(name, os.path.join(directory, entry, "__init__.py"), True)
                 if name not in self.modules:  # a package needs no such file
-                    self._record_beside(name, os.path.join(directory, entry))
+                    self._record_siblings(name, os.path.join(directory, entry))
 
     def _record_file(self, name: str, file: str, package: bool) -> None:
         try:

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from coflux._durable._history import History, Observation
 
 # Seconds after which a recorded event is given up if nothing waits for it and others are ready.
-_STALL = 10.0
+_STALL_TIMEOUT = 10.0
 # Iterations after which an event is handed over although the loop is still busy.
 _MAX_SPINS = 100
 # How many handles a suspended execution can wait for (scheduler/suspend.go).
@@ -44,7 +44,7 @@ def of(loop: asyncio.AbstractEventLoop) -> Order | None:
     context = _context.entered()
     if context is None or context.history is None or not isinstance(loop, asyncio.BaseEventLoop):
         return None
-    if threading.current_thread() is not threading.main_thread() or not context.speaks():
+    if threading.current_thread() is not threading.main_thread() or not context.is_connected():
         return None
     order: Order | None = vars(loop).get("_coflux_order")
     if order is None or order.history is not context.history:
@@ -72,7 +72,7 @@ class Wait(_Event):
         self.key: _context.Key | None = None  # of the handle
         self.suspend_at: float | None = None  # inside suspense, on the monotonic clock
         self.wake_at: float | None = None  # of a sleep that may give up the process
-        self.give_up: Callable[[], None] = lambda: None
+        self.suspend: Callable[[], None] = lambda: None
 
     def is_for(self, name: str) -> None:
         self.name = name
@@ -163,7 +163,7 @@ class Order:
                 event.variables.run(self.history.add, event.kind, self._key(event), int(event.kind == "timer"))
             self._deliver(event)
         else:
-            self._give_up_if_asleep()
+            self._suspend_if_asleep()
             self._suspend_if_due()
 
     def _replay(self) -> bool:
@@ -180,7 +180,7 @@ class Order:
             if not self._arrived or any(wait.name is None for wait in self._waits):
                 return True
             if not self._diverged:  # the function may be busy with I/O of its own
-                self._stall = self._stall or _timers.call_at(self.loop, self.loop.time() + _STALL, self._stalled)
+                self._stall = self._stall or _timers.call_at(self.loop, self.loop.time() + _STALL_TIMEOUT, self._stalled)
                 return True
             self.history.skip(events.popleft()["id"])
         return False
@@ -210,14 +210,14 @@ class Order:
         self._diverged = True
         self.schedule()
 
-    def _give_up_if_asleep(self) -> None:
+    def _suspend_if_asleep(self) -> None:
         """Gives up the process if nothing but the end of a long sleep can happen."""
         if not self._waits or any(wait.wake_at is None for wait in self._waits):
             return
         self._prune()
         sockets = len(self.loop._selector.get_map()) if hasattr(self.loop, "_selector") else 2  # one is the loop's own
         if not self._timers and sockets <= 1:
-            min(self._waits, key=lambda wait: wait.wake_at or 0).give_up()
+            min(self._waits, key=lambda wait: wait.wake_at or 0).suspend()
 
     def _suspend_if_due(self) -> None:
         """Gives up the process inside suspense, if nothing but the end of a handle can happen."""

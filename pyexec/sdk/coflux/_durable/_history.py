@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from typing import Any, TypeAlias
 
     from coflux._context import Context, Key
-    from coflux._durable._iterations import Turns
+    from coflux._durable._iterations import Iterations
 
     Observation: TypeAlias = dict[str, Any]
 
@@ -65,7 +65,7 @@ class History:
         self._unhandled: set[str] = set()  # failures that no call has reacted to
         self._witnesses: dict[FrameType, list[str]] = {}  # the frames that saw them
         self._called_since_failure = False
-        self._turns: Turns | None = None
+        self._iterations: Iterations | None = None
         self._thread, self._threads = get_ident(), _count()
         self._requests = 0  # calls and prompts
         self._expects_calls = bool(given.get("calls"))
@@ -136,14 +136,14 @@ class History:
     def end(self, raised: bool) -> None:
         """Prepares for a rerun, a retry or the next recurrence."""
         with self._lock:
-            self._take_back_last_turn()
+            self._undo_last_iteration()
             if self._recurrent and not raised:
                 self._start_over()
             if raised and self._called_since_failure:
                 self._unsent += [{"kind": "uncaught", "key": name, "request": self._context.channel.next_request} for name in self._unhandled]
                 self.flush()
 
-    def _note_handling(self) -> None:
+    def _track_handling(self) -> None:
         """Notes which failures a call may be a reaction to. Other threads and coroutines just go on."""
         frames = stack()
         if sys.exc_info()[0] is not None or any(frame.f_code is self._code for frame in frames):
@@ -175,9 +175,9 @@ class History:
                 key = min(others)[1] if others else key
             if found := self._replay("sleep", key):
                 return found
-            if blocking and (turns := self.turns) is not None and turns.is_turn_complete():
+            if blocking and (iterations := self.iterations) is not None and iterations.is_iteration_complete():
                 found = self._append("sleep", _LAST + key, time.time_ns() // 1000)
-                turns.until_next_checkpoint(found["id"])
+                iterations.until_next_checkpoint(found["id"])
                 return found
             return self.add("sleep", key, time.time_ns() // 1000)
 
@@ -185,15 +185,15 @@ class History:
         """Returns the time until which a resumed loop waits before its next turn, or 0."""
         last = [(key, each) for (kind, key), queue in self._recorded.items() if kind == "sleep" and key.startswith(_LAST) for each in queue]
         for _, each in last:
-            self.get_turns().until_next_checkpoint(each["id"])
+            self.get_iterations().until_next_checkpoint(each["id"])
         return max((each["value"] / 1e6 + int(key.removeprefix(_LAST)) / 1e3 for key, each in last), default=0)
 
     def map_number(self, number: int) -> int:
         """Returns the number of the next map, past those of completed turns."""
         while ("done", f"map {number}") in self._recorded:
             number += 1
-        if (turns := self.turns) is not None and turns.mapped(number):
-            self._unsent.append({"kind": "done", "call": f"map {number}", "checkpoint": turns.steering})
+        if (iterations := self.iterations) is not None and iterations.mapped(number):
+            self._unsent.append({"kind": "done", "call": f"map {number}", "checkpoint": iterations.steering})
         return number
 
     def lost_variables(self) -> list[str]:
@@ -223,8 +223,8 @@ class History:
 
     def made(self, observation: Observation) -> None:
         """Notes that the code has come to an observation, new or replayed."""
-        if (turns := self.turns) is not None and turns.observed(observation["id"]):
-            self.skip(observation["id"], turns.steering)
+        if (iterations := self.iterations) is not None and iterations.observed(observation["id"]):
+            self.skip(observation["id"], iterations.steering)
 
     def _append(self, kind: str, key: str, value: int) -> Observation:
         observation = {"id": self._next_id, "kind": kind, "key": key, "value": value, "request": self._context.channel.next_request}
@@ -251,7 +251,7 @@ class History:
     def request(self, method: str, params: dict[str, object]) -> int:
         """Sends a request, behind the observations that it may depend on."""
         with self._lock:
-            self._take_back_last_turn()
+            self._undo_last_iteration()
             if method in EFFECTS:
                 self.flush()
             elif method == "select" and params.get("timeout_ms") != 0 and self._unsent and self._unsent[-1]["kind"] not in ("empty", "timer"):
@@ -260,11 +260,11 @@ class History:
                 return self._context.channel.request(method, params)
             self._requests += 1
             if self._unhandled and "item" not in params:
-                self._note_handling()
+                self._track_handling()
             if self._expects_calls and self.maps:
                 params["ahead"], params["continues_map"] = sorted({*self.maps}), continues_map.get()
-            if (turns := self.turns) is not None:
-                self._unsent += turns.call(params)
+            if (iterations := self.iterations) is not None:
+                self._unsent += iterations.call(params)
                 self.flush()
             return self._context.channel.request(method, params)
 
@@ -287,13 +287,13 @@ class History:
 
     def read(self, name: str) -> None:
         """Notes a read of a checkpoint, and objects if it uses a value that a replay has inflated."""
-        self.get_turns().read(name)
+        self.get_iterations().read(name)
         counted = self._recorded.get(("done", f"counter {name}"))
         if counted and ("done", f"total {name}") not in self._recorded and [line_of(frame) for frame in stack()[:1]] != [counted[0]["key"]]:
             counted.clear()
-            self.object_to(_INFLATED.format(name))
+            self.report_problem(_INFLATED.format(name))
 
-    def object_to(self, problem: str) -> None:
+    def report_problem(self, problem: str) -> None:
         """Fails a strict step, and warns about any other."""
         if self.strict:
             raise RuntimeError(problem)
@@ -302,22 +302,22 @@ class History:
     def write(self, name: str, params: dict[str, object], unchanged: Callable[[], bool]) -> None:
         """Sends a change of a checkpoint, with the records of what it completes."""
         with self._lock:
-            turns = self.get_turns()
+            iterations = self.get_iterations()
             self._wrote_checkpoint = True
-            self._take_back_last_turn()
-            if name in turns.last_turn.taken_back:
-                self._redo_last_turn()
-            if turns.last_turn.write(name, stack()):
+            self._undo_last_iteration()
+            if name in iterations.last_iteration.taken_back:
+                self._redo_last_iteration()
+            if iterations.last_iteration.write(name, stack()):
                 params["remember"] = True
-            self.flush(params, turns.write(name, unchanged))
+            self.flush(params, iterations.write(name, unchanged))
 
-    def _take_back_last_turn(self) -> None:
-        if self._turns is not None and (names := self._turns.last_turn.take_back()):
+    def _undo_last_iteration(self) -> None:
+        if self._iterations is not None and (names := self._iterations.last_iteration.take_back()):
             self.flush({"take_back": names}, [{"kind": "undo"}])
 
-    def _redo_last_turn(self) -> None:
-        if self._turns is not None and (names := self._turns.last_turn.taken_back):
-            self._turns.last_turn.taken_back = []
+    def _redo_last_iteration(self) -> None:
+        if self._iterations is not None and (names := self._iterations.last_iteration.taken_back):
+            self._iterations.last_iteration.taken_back = []
             self.flush({"take_back": names}, [{"kind": "redo"}])
 
     def rewinds(self, name: str, is_initial: Callable[[], bool]) -> bool:
@@ -327,33 +327,33 @@ class History:
         all that it has completed, and a replay goes through every turn and finds its calls.
         """
         with self._lock:
-            turns = self.get_turns()
-            if name not in self._rewound and (name in self._steered or turns.has_completed(name)) and is_initial() and not turns.is_in_loop(name):
-                names = turns.rewind(name)
+            iterations = self.get_iterations()
+            if name not in self._rewound and (name in self._steered or iterations.has_completed(name)) and is_initial() and not iterations.is_in_loop(name):
+                names = iterations.rewind(name)
                 self._rewound |= names
                 self.flush({"reset": sorted(names)}, [{"kind": "rewind", "checkpoint": name}])
             return name in self._rewound
 
     def _start_over(self) -> None:
         """Stores the checkpoints as the function has set them, for an attempt that is no replay."""
-        self._redo_last_turn()
+        self._redo_last_iteration()
         self._context.resend_checkpoints(self._rewound)
 
     def suspending(self, caller: FrameType) -> None:
         """Warns about a suspend() that has ended several attempts in a row that got no further."""
-        self._take_back_last_turn()
+        self._undo_last_iteration()
         self._start_over()
         if self._suspensions == 3 and (self._rewound or not self._wrote_checkpoint):
             place = f"{os.path.basename(caller.f_code.co_filename)}, line {caller.f_lineno}"
             self.flush({"warnings": [_USE_SLEEP.format(place)]})
 
     @property
-    def turns(self) -> Turns | None:
-        return self.get_turns() if uses_checkpoints else None
+    def iterations(self) -> Iterations | None:
+        return self.get_iterations() if uses_checkpoints else None
 
-    def get_turns(self) -> Turns:
-        if self._turns is None:
-            from coflux._durable._iterations import Turns
+    def get_iterations(self) -> Iterations:
+        if self._iterations is None:
+            from coflux._durable._iterations import Iterations
 
-            self._turns = Turns(self._context.channel, self._thread)
-        return self._turns
+            self._iterations = Iterations(self._context.channel, self._thread)
+        return self._iterations

@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextvars
 from _thread import RLock, get_ident
 
-from coflux._durable._last_iteration import LastTurn
+from coflux._durable._last_iteration import LastIteration
 from coflux._durable._stack import Snapshot, line_of, stack
 
 TYPE_CHECKING = False
@@ -46,7 +46,7 @@ class Event:
         self.seen = False  # by a write in a loop further in
 
 
-class Turns:
+class Iterations:
     """The events of one execution that no checkpoint has completed yet."""
 
     def __init__(self, channel: Channel, thread: int) -> None:
@@ -69,7 +69,7 @@ class Turns:
         self._unsettled: set[str] = set()  # checkpoints that a replay would read changed, and change again
         self._collected: set[str] = set()  # variables that a replay would lose
         self._counters: dict[str, bool] = {}  # by checkpoint that a loop adds to: a replay adds again
-        self.last_turn = LastTurn()
+        self.last_iteration = LastIteration()
         self._collectors: dict[object, list[Event]] = {}  # by loop over a stream, which knows its turns
 
     def call(self, params: dict[str, object]) -> list[dict[str, Any]]:
@@ -97,7 +97,7 @@ class Turns:
         """Notes a map, and reports whether its turn is already complete."""
         return bool(self._note(Event("map", number), stack()))
 
-    def is_turn_complete(self) -> bool:
+    def is_iteration_complete(self) -> bool:
         """Reports whether the code is behind the write that completed the current turn."""
         return any(block.certain or not block.loop for _, block in self._current_tails(stack()))
 
@@ -129,7 +129,7 @@ class Turns:
         frames = stack()
         with self._lock:
             self._current_tails(frames)
-            self.last_turn.advance()
+            self.last_iteration.advance()
             for frame, callee in zip(frames, [None, *frames]):
                 self._reads.setdefault((frame.f_code, name), set()).add((frame.f_lineno, callee.f_code if callee else None))
             self._latest_readers[name] = snapshot = Snapshot(frames)
@@ -141,7 +141,7 @@ class Turns:
         with self._lock:
             blocks = self._blocks(name)
             loops = [(frame, block) for frame, block in blocks if block.certain and block.loop]
-            if name in self._latest_readers and not self.is_turn_complete():
+            if name in self._latest_readers and not self.is_iteration_complete():
                 self._unsettled.add(name)
             for frame, block in blocks:
                 if not block.certain and not block.loop and loops and frame is loops[0][0]:
@@ -149,7 +149,7 @@ class Turns:
                 records += self._complete_block(frame, block, loops, unchanged) + self._note_state(name, frame, block)
             records += [] if blocks else self._note_counter(name)
             if self._call_lines and (ending := next((each for each in loops if each[1].tests_last), None)):
-                self.last_turn.completed(*ending)
+                self.last_iteration.completed(*ending)
                 records.insert(0, {"kind": "turn"})
             # Other calls may be skipped as well, so only their own call site finds them again.
             records += [{"kind": "site", "value": call.number, "key": call.site} for call in self._since_read if not call.done and not call.bound]
@@ -162,7 +162,7 @@ class Turns:
 
     def rewind(self, name: str) -> set[str]:
         """Returns the checkpoints that belong to the turns of one, which no longer completes any."""
-        self.last_turn = LastTurn()
+        self.last_iteration = LastIteration()
         self._tails.clear()
         return self._companions.pop(name, {name})
 
@@ -212,17 +212,17 @@ class Turns:
             calls = [{"kind": "done", "value": event.number, "key": event.site} for event in events if event.kind == "call"]
             return calls + _complete([event for event in events if event.kind != "call" and not block.loop])
         if not block.loop or block is loops[0][1]:
-            return self._complete_turn(frame, block, block.indexed if len(loops) == 1 else frozenset(), unchanged)
+            return self._complete_iteration(frame, block, block.indexed if len(loops) == 1 else frozenset(), unchanged)
         if loops[0][0].f_code.co_flags & _GENERATOR:  # each of its turns is one of this loop too
             ahead = {event for events in self._lines(loops[0][0]).values() for event in events}
             return _complete([event for event in self._take(frame, block) if event not in ahead])
-        return _complete_earlier_turns(self._lines(frame), block, frame.f_lineno)
+        return _complete_earlier_iterations(self._lines(frame), block, frame.f_lineno)
 
     def _note_state(self, name: str, frame: FrameType, block: Block) -> list[dict[str, Any]]:
         """Notes which checkpoints and variables belong to a block that a resumed function skips."""
         if not block.certain and block.loop:
             return []
-        written = self.last_turn.written_in(frame, block)
+        written = self.last_iteration.written_in(frame, block)
         self._unsettled.difference_update(written)
         self._fragile = self._fragile or block.fragile
         if not block.certain:
@@ -247,7 +247,7 @@ class Turns:
         self._counters[name] = not self.is_in_loop(name) and not self._collectors
         return [{"kind": "done", "call": f"counter {name}", "key": line_of(frames[0])}] if self._counters[name] else []
 
-    def _complete_turn(self, frame: FrameType, block: Block, indexed: frozenset[int], unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
+    def _complete_iteration(self, frame: FrameType, block: Block, indexed: frozenset[int], unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
         # A loop that first stores where it is, unchanged at first, resumes with the same turn.
         if (site := (frame.f_code, frame.f_lineno)) not in self._restarts:
             self._restarts[site] = not any(block.first <= line <= block.last for line in self._lines(frame)) and unchanged()
@@ -282,7 +282,7 @@ class Turns:
             return [(frame, self._tails[frame]) for frame in frames if frame in self._tails]
 
 
-def _complete_earlier_turns(lines: dict[int, list[Event]], block: Block, current: int) -> list[dict[str, Any]]:
+def _complete_earlier_iterations(lines: dict[int, list[Event]], block: Block, current: int) -> list[dict[str, Any]]:
     """Completes the events of an outer loop, except those that a resumed inner loop comes past."""
     inside = [line for line in lines if block.first <= line <= block.last]
     for line in inside:

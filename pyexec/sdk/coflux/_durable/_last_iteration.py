@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from coflux._durable._loops import Block
 
 
-class LastTurn:
+class LastIteration:
     """The writes of the current turn, and the loop that they may have ended."""
 
     def __init__(self) -> None:

@@ -35,7 +35,7 @@ def begin(context: Context, target: Target[..., Any], given: dict[str, Any]) -> 
         history.strict = target.strict
         history.flush({"strict": target.strict})
     for name in history.lost_variables():
-        history.object_to(_LOST_VARIABLE.format(target.name, name))
+        history.report_problem(_LOST_VARIABLE.format(target.name, name))
     _watch_asyncio()
     if end := history.unfinished_sleep():
         from coflux import _time

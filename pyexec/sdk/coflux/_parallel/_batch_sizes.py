@@ -21,12 +21,12 @@ if TYPE_CHECKING:
     from typing import Any
 
 # An execution may have 200 checkpoints, most of which are the user's: so many calls of map share one, and after MAPS of them there are no batches.
-SHARE = 50
-MAPS = 5000
+MAPS_PER_CHECKPOINT = 50
+MAX_BATCHED_MAPS = 5000
 
 _PREFIX = "_maps"
 
-_turn = allocate_lock()  # held while one of those that share a checkpoint changes it
+_lock = allocate_lock()  # held while one of those that share a checkpoint changes it
 _claimed: set[int] = set()  # the slots of the maps of this execution
 
 
@@ -35,7 +35,7 @@ class Sizes:
 
     def __init__(self) -> None:
         context = _context.current()
-        with _turn:
+        with _lock:
             if context.maps == 0:
                 _claimed.clear()  # the process may have run another execution
             self._position = context.maps if context.history is None else context.history.map_number(context.maps)
@@ -51,7 +51,7 @@ class Sizes:
 
         prefix = f"{crc32(ascii((target, _outline(first, 3))).encode()):x}."
         self._owner = f"{prefix}{self._position}"
-        with _turn:
+        with _lock:
             similar = {owner: slot for owner, slot in _owners() if owner.startswith(prefix) and slot not in _claimed}
             self._slot = similar.get(self._owner, min(similar.values(), default=None))
             if self._slot is not None:
@@ -67,23 +67,23 @@ class Sizes:
 
     def set(self, known: tuple[Any, ...]) -> None:
         """Returns when they are committed."""
-        with _turn:
+        with _lock:
             if self._slot is None:
                 self._slot = self._free_slot()
                 _claimed.add(self._slot)
             others = {key: value for key, value in _shared(self._slot).items() if value != self._slot}
-            _checkpoints.store(f"{_PREFIX}{self._slot // SHARE}", {**others, self._slot: known, self._owner: self._slot})
+            _checkpoints.store(f"{_PREFIX}{self._slot // MAPS_PER_CHECKPOINT}", {**others, self._slot: known, self._owner: self._slot})
             self._known = known
 
     def _free_slot(self) -> int:
         """Returns a slot that no other map has. The search is short, so that a step with endless attempts reuses slots."""
-        nearby = range(self._position, min(self._position + SHARE, MAPS))
+        nearby = range(self._position, min(self._position + MAPS_PER_CHECKPOINT, MAX_BATCHED_MAPS))
         return next((slot for slot in nearby if slot not in _shared(slot).values()), self._position)
 
 
 def _shared(slot: int) -> dict[Any, Any]:
     """Returns the checkpoint that has a slot."""
-    found: dict[Any, Any] = _checkpoints.read(f"{_PREFIX}{slot // SHARE}", {})
+    found: dict[Any, Any] = _checkpoints.read(f"{_PREFIX}{slot // MAPS_PER_CHECKPOINT}", {})
     return found
 
 

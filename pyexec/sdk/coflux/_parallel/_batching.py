@@ -13,14 +13,14 @@ if TYPE_CHECKING:
     from coflux._target import Target
 
 # How many bytes the items of a batch take in memory, about.
-BYTES = 1 << 20
+MAX_BATCH_BYTES = 1 << 20
 
 
 # How many handles, assets and streams may be among the items of a batch, or among its results: the mesh keeps each of them in its tables.
-REFERENCES = 256
+MAX_REFERENCES = 256
 
 
-def apart(target: Target[..., Any]) -> str:
+def unbatchable_reason(target: Target[..., Any]) -> str:
     """Why each call of the target needs a step of its own; "" if one may make several."""
     options = target.options
     reasons = {
@@ -40,7 +40,7 @@ def apart(target: Target[..., Any]) -> str:
     return next((reason for reason, holds in reasons.items() if holds), "")
 
 
-def once_less(target: Target[..., Any]) -> Target[..., Any]:
+def with_one_retry_less(target: Target[..., Any]) -> Target[..., Any]:
     """The target for a call that was made once already."""
     from coflux._options import Retries
 
@@ -53,10 +53,10 @@ def once_less(target: Target[..., Any]) -> Target[..., Any]:
     return pause._with(retries=Retries(retries.limit - 1, backoff=retries.backoff, when=retries.when))
 
 
-def weight(value: Any) -> int:
+def estimate_size(value: Any) -> int:
     """How many bytes a value takes, about. Of a list or dict, the first parts count for all."""
-    if refers(value):
-        return BYTES // REFERENCES
+    if is_reference(value):
+        return MAX_BATCH_BYTES // MAX_REFERENCES
     size = sys.getsizeof(value)
     if isinstance(value, (list, tuple, dict)) and value:
         parts = list(value.values() if isinstance(value, dict) else value)
@@ -64,5 +64,5 @@ def weight(value: Any) -> int:
     return size
 
 
-def refers(value: object) -> bool:
+def is_reference(value: object) -> bool:
     return type(value).__module__.startswith("coflux.")

@@ -23,7 +23,7 @@ from coflux import _context, _errors
 from coflux._channel import Disconnected
 from coflux._durable import _history
 from coflux._parallel import _batching, _failed_items
-from coflux._parallel._batch_sizes import MAPS, Sizes
+from coflux._parallel._batch_sizes import MAX_BATCHED_MAPS, Sizes
 
 TYPE_CHECKING = False
 
@@ -34,25 +34,25 @@ if TYPE_CHECKING:
     from coflux._handles import Execution
     from coflux._target import Target
 
-STEPS = 64  # under way at first
-SLOTS = 1024  # steps under way, once it is known how long calls take: more than most meshes can run at once
-PATIENCE = 3  # seconds without a result after which there may be twice as many
-IMPORTS = 3  # times as long as here the import of the module may take elsewhere
-MOST = 10_000  # steps under way, if the first of them takes much longer than the others
-SPAN = 32  # how many steps have batches of one size
-CHANGES = 1000  # of the size of batches, after which there are no more of them
-KNOWN = 8  # results after which batches are made
-SLOW = 5.0  # seconds that a call takes if another import before it does not matter
-ORDINARY = -1  # stands among the sizes for steps that are no batches, where others with one item are
-QUICK = 0.1  # seconds until a result, if calls certainly are short
-HELD = 200_000  # items under way in batches
-MEMORY = 128 << 20  # bytes that these take, about
-BATCH = 10_000  # items in a step
-SECONDS = 1.0  # that a batch is to take
-LONGEST = 3.0  # times as long, it begins no further call
-REFILL = 30.0  # seconds that a later attempt waits for a generator to fill a batch as it did before
-GRACE = 2.0  # seconds that a map which raises waits for its other batches, to give their failed items steps
-MANY = 1000  # After so many steps batches take longer and longer, because each step takes some kB on each node until the run is over.
+INITIAL_WINDOW = 64  # under way at first
+FULL_WINDOW = 1024  # steps under way, once it is known how long calls take: more than most meshes can run at once
+WIDEN_TIMEOUT = 3  # seconds without a result after which there may be twice as many
+IMPORT_TIME_FACTOR = 3  # times as long as here the import of the module may take elsewhere
+MAX_WINDOW = 10_000  # steps under way, if the first of them takes much longer than the others
+STEPS_PER_SIZE = 32  # how many steps have batches of one size
+MAX_SIZE_CHANGES = 1000  # of the size of batches, after which there are no more of them
+MIN_SAMPLES = 8  # results after which batches are made
+SLOW_CALL = 5.0  # seconds that a call takes if another import before it does not matter
+UNBATCHED = -1  # stands among the sizes for steps that are no batches, where others with one item are
+QUICK_CALL = 0.1  # seconds until a result, if calls certainly are short
+MAX_PENDING_ITEMS = 200_000  # items under way in batches
+MAX_PENDING_BYTES = 128 << 20  # bytes that these take, about
+MAX_BATCH_SIZE = 10_000  # items in a step
+BATCH_SECONDS = 1.0  # that a batch is to take
+BATCH_OVERRUN_FACTOR = 3.0  # times as long, it begins no further call
+REFILL_TIMEOUT = 30.0  # seconds that a later attempt waits for a generator to fill a batch as it did before
+GRACE_PERIOD = 2.0  # seconds that a map which raises waits for its other batches, to give their failed items steps
+GROW_AFTER_STEPS = 1000  # After so many steps batches take longer and longer, because each step takes some kB on each node until the run is over.
 
 
 class _Part:
@@ -60,7 +60,7 @@ class _Part:
 
     __slots__ = ("first", "items", "seconds", "cost", "handle", "since", "problem", "alone")
 
-    def __init__(self, first: int, items: list[tuple[Any, ...]], seconds: float = SECONDS, cost: int = 0) -> None:
+    def __init__(self, first: int, items: list[tuple[Any, ...]], seconds: float = BATCH_SECONDS, cost: int = 0) -> None:
         self.first, self.items, self.seconds, self.cost = first, items, seconds, cost
         self.handle: Execution[Any] | None = None
         self.since = time.monotonic()
@@ -68,67 +68,67 @@ class _Part:
         self.alone = False  # its step is an ordinary call, and no batch
 
 
-class Mapping:
+class ParallelMap:
     def __init__(self, target: Target[..., Any], iterables: tuple[Iterable[Any], ...], chunksize: int | None, return_exceptions: bool) -> None:
         check(target, chunksize)
         if problem := target.problem():
             raise TypeError(problem)
         # A loop over a stream inside of suspense goes on behind the items that were taken, but here their results may not have been given yet.
         context = contextvars.copy_context()
-        context.run(_context.patience.set, None)
+        context.run(_context.suspense_timeout_ms.set, None)
         self._target, self._items = target, context.run(lambda: zip(*iterables))
         self._context = _context.current()
         self._return = return_exceptions
         self._chunksize = chunksize
-        self._alone = chunksize == 1 or bool(_batching.apart(target)) or not chunksize and self._context.maps >= MAPS
+        self._unbatched = chunksize == 1 or bool(_batching.unbatchable_reason(target)) or not chunksize and self._context.maps >= MAX_BATCHED_MAPS
         self._batched, self._retried = target, target
-        if not self._alone:
+        if not self._unbatched:
             self._batched = target._with(retries=0)
-            self._retried = _batching.once_less(target)
+            self._retried = _batching.with_one_retry_less(target)
         self._failed = _failed_items.FailedItems(target)
         self._unread: dict[int, _failed_items.FailedItem] = {}  # of the current batch, by position
         self._repaired = _failed_items.repaired(target)
-        self._taken = self._made = self._closed = 0  # items; steps that were submitted, and that are over
-        self._size, self._pace = 1 if self._alone else chunksize or 1, 0.0  # seconds for an item
+        self._taken = self._submitted = self._closed = 0  # items; steps that were submitted, and that are over
+        self._size, self._item_seconds = 1 if self._unbatched else chunksize or 1, 0.0  # seconds for an item
         self._parts: deque[_Part] = deque()
-        self._arrived: SimpleQueue[_Part | None] = SimpleQueue()
-        self._room: SimpleQueue[None] = SimpleQueue()
+        self._queue: SimpleQueue[_Part | None] = SimpleQueue()
+        self._credits: SimpleQueue[None] = SimpleQueue()
         self._weight = 0.0  # bytes of an item
-        self._lot: list[tuple[Any, ...]] = []  # the items for the next step, as far as they were taken
-        self._turn = allocate_lock()  # held while they change, and while they become a step
+        self._pending: list[tuple[Any, ...]] = []  # the items for the next step, as far as they were taken
+        self._lock = allocate_lock()  # held while they change, and while they become a step
         self._pause = 0.0  # seconds that the last item took to come
         self._steps = 0  # for which there is room in all
         self._paid = 0  # what was taken out of it for the next step
         self._open: set[_Part] = set()
-        self._sizes = None if self._alone or chunksize else Sizes()
+        self._sizes = None if self._unbatched or chunksize else Sizes()
         self._measured = self._tried = False  # whether a batch has said how long calls take, and whether one was made for that
         self._settled = 0  # the step from which on another size may hold
         self._shared = False  # also steps with one item are batches
         self._ordinary = False  # but not the next ones
         self._ended = False  # no more steps are submitted
-        self._left = False  # the loop was left before its end, so the other results are not wanted
+        self._abandoned = False  # the loop was left before its end, so the other results are not wanted
         self._direct = all(hasattr(iterable, "__len__") for iterable in iterables)
-        if self._direct and min(map(len, iterables), default=0) <= STEPS:  # type: ignore[arg-type]
+        if self._direct and min(map(len, iterables), default=0) <= INITIAL_WINDOW:  # type: ignore[arg-type]
             self._sizes = None
         if self._sizes is not None:
-            self._context.lonely()  # as the sizes are in a checkpoint
-        self._widen(STEPS)
+            self._context.require_own_step()  # as the sizes are in a checkpoint
+        self._widen(INITIAL_WINDOW)
         if not self._direct:  # its items may take their time, while results are there already
             start_new_thread(context.run, (self._submit, True))
 
     def results(self) -> Iterator[Any]:
         try:
             while (part := self._next()) is not None:
-                yield from self._of(part)
-            if self._context.history is not None and self._made:
+                yield from self._results_of(part)
+            if self._context.history is not None and self._submitted:
                 self._context.history.maps.remove(self._target.name)
         except GeneratorExit:
-            self._left = self._ended = True
+            self._abandoned = self._ended = True
             self._cancel()
             raise
         finally:
             self._ended = True
-            self._room.put(None)  # for the thread that submits, which may wait for room
+            self._credits.put(None)  # for the thread that submits, which may wait for room
 
     # Submitting, in a thread of its own if the items come from a generator or a stream.
 
@@ -138,7 +138,7 @@ class Mapping:
             try:
                 while not self._paid or self._paid < self._cost():
                     try:
-                        self._room.get(wait)
+                        self._credits.get(wait)
                     except Empty:
                         return
                     if self._ended or _context.current() is not self._context:  # the process may have gone on to another execution
@@ -148,8 +148,8 @@ class Mapping:
                     self._paid += 1
                 self._take()
             except BaseException as exc:
-                with self._turn:
-                    self._put()  # what the iterable has given before it failed
+                with self._lock:
+                    self._submit_pending()  # what the iterable has given before it failed
                     self._end(exc)
 
     def _take(self) -> None:
@@ -159,25 +159,25 @@ class Mapping:
             asked = time.monotonic()
             item = next(self._items, None)
             self._pause = time.monotonic() - asked
-            with self._turn:
+            with self._lock:
                 if item is not None:
-                    size = sum(map(_batching.weight, item)) + (size if self._lot else 0)
-                    self._lot.append(item)
-                if item is None or len(self._lot) >= self._size or size > _batching.BYTES:
-                    self._weight = size / max(1, len(self._lot))
-                    self._put()
+                    size = sum(map(_batching.estimate_size, item)) + (size if self._pending else 0)
+                    self._pending.append(item)
+                if item is None or len(self._pending) >= self._size or size > _batching.MAX_BATCH_BYTES:
+                    self._weight = size / max(1, len(self._pending))
+                    self._submit_pending()
                     if item is None:
                         self._end(None)
                     return
 
-    def _put(self) -> None:
+    def _submit_pending(self) -> None:
         """Makes a step of the items that were taken."""
-        items, self._lot = self._lot, []
+        items, self._pending = self._pending, []
         if not items or self._ended:
             return
         part = _Part(self._taken, items, self._seconds(), self._paid)
         self._paid = 0
-        self._made += 1
+        self._submitted += 1
         self._taken += len(items)
         token = _history.continues_map.set(part.first > 0)
         try:
@@ -186,12 +186,12 @@ class Mapping:
             self._start(part, self._target if self._ordinary else None)
             if self._context.history is not None and part.first == 0:
                 self._context.history.maps.append(self._target.name)
-            if self._left:
+            if self._abandoned:
                 self._cancel()
         except BaseException as exc:
             self._end(exc)
         else:
-            self._arrived.put(part)
+            self._queue.put(part)
         finally:
             _history.continues_map.reset(token)
 
@@ -201,44 +201,44 @@ class Mapping:
             self._ended = True
             part = _Part(self._taken, [])
             part.problem = problem
-            self._arrived.put(None if problem is None else part)
+            self._queue.put(None if problem is None else part)
 
-    def _cut(self, waited: float) -> None:
+    def _flush_partial(self, waited: float) -> None:
         """Makes a step of what was taken, because more items take their time. Each that follows has a step until many come at once again."""
-        with self._turn:
-            if self._sizes is None or not self._lot or not self._arrived.empty():
+        with self._lock:
+            if self._sizes is None or not self._pending or not self._queue.empty():
                 return
-            if self._made < self._sizes.inherited and waited < REFILL:
+            if self._submitted < self._sizes.inherited and waited < REFILL_TIMEOUT:
                 return  # a smaller batch would not find the result of the one that an earlier attempt has made
             self._sizes.inherited = 0
-            known = [entry for entry in self._sizes.get()[:-1] if entry[0] < self._made]
-            self._settled = self._made + 1 + KNOWN
-            self._sizes.set((*known, (self._made, len(self._lot)), (self._made + 1, 1), self._settled))
+            known = [entry for entry in self._sizes.get()[:-1] if entry[0] < self._submitted]
+            self._settled = self._submitted + 1 + MIN_SAMPLES
+            self._sizes.set((*known, (self._submitted, len(self._pending)), (self._submitted + 1, 1), self._settled))
             self._size, self._ordinary = 1, False
-            self._put()
+            self._submit_pending()
 
     def _seconds(self) -> float:
         """How long the next batch is to take."""
-        return max(SECONDS, self._made / MANY)
+        return max(BATCH_SECONDS, self._submitted / GROW_AFTER_STEPS)
 
     def _cost(self) -> int:
         """How much of the room a step takes: large batches count as several steps."""
         if self._size == 1:
             return 1
-        return min(max(1, self._size * self._steps // HELD, int(self._size * self._weight) * self._steps // MEMORY), STEPS)
+        return min(max(1, self._size * self._steps // MAX_PENDING_ITEMS, int(self._size * self._weight) * self._steps // MAX_PENDING_BYTES), INITIAL_WINDOW)
 
     def _resize(self) -> None:
-        if self._sizes is None or self._made < max(self._settled, STEPS):
+        if self._sizes is None or self._submitted < max(self._settled, INITIAL_WINDOW):
             return
         known = self._sizes.get()  # the step from which on each size holds, and the one before which the last one does
-        if self._made >= known[-1]:
-            size, steps = self._wanted() if len(known) < CHANGES else (1, SPAN)
+        if self._submitted >= known[-1]:
+            size, steps = self._next_size() if len(known) < MAX_SIZE_CHANGES else (1, STEPS_PER_SIZE)
             similar = len(known) > 1 and (size == known[-2][1] or known[-2][1] / 2 < size < known[-2][1] * 2)
-            known = (*known[:-1], *(() if similar else ((self._made, size),)), self._made + steps)
+            known = (*known[:-1], *(() if similar else ((self._submitted, size),)), self._submitted + steps)
             self._sizes.set(known)
-        size = next(size for start, size in reversed(known[:-1]) if start <= self._made)
-        self._size, self._ordinary = abs(size), size == ORDINARY
-        self._settled = next((start for start, _ in known[:-1] if start > self._made), known[-1])
+        size = next(size for start, size in reversed(known[:-1]) if start <= self._submitted)
+        self._size, self._ordinary = abs(size), size == UNBATCHED
+        self._settled = next((start for start, _ in known[:-1] if start > self._submitted), known[-1])
 
     def _begin(self, sizes: Sizes, first: tuple[Any, ...]) -> bool:
         """Decides whether the first steps are batches, and keeps that with the sizes."""
@@ -246,24 +246,24 @@ class Mapping:
         known = sizes.get()
         # Only the decision for batches is stored, so a later attempt of a durable run must not come to another one.
         resumed = (self._context.history is not None or self._context.no_history) and not self._context.execution_id.endswith(":1")
-        if len(known) == 1 and (self._context.import_seconds() > QUICK and not resumed or "gpu" in self._target.needs):  # GPUs are chosen before the import
-            known = ((0, 1), STEPS)
+        if len(known) == 1 and (self._context.import_seconds() > QUICK_CALL and not resumed or "gpu" in self._target.needs):  # GPUs are chosen before the import
+            known = ((0, 1), INITIAL_WINDOW)
             sizes.set(known)
         return bool(known[0] == (0, 1))
 
-    def _wanted(self) -> tuple[int, int]:
+    def _next_size(self) -> tuple[int, int]:
         """The size of the next batches, and for how many steps it holds.
 
         Only a batch says how long its calls took. The steps of one call may have waited for a slot, so if they seem to be slow, two calls are tried.
         """
-        if self._closed >= KNOWN and (self._measured or self._pace < QUICK):
-            if self._shared and self._pace > SLOW:
-                return ORDINARY, SPAN
-            return min(max(1, int(self._seconds() / max(self._pace, self._pause))), BATCH), SPAN
-        if self._closed >= KNOWN and not self._tried:
+        if self._closed >= MIN_SAMPLES and (self._measured or self._item_seconds < QUICK_CALL):
+            if self._shared and self._item_seconds > SLOW_CALL:
+                return UNBATCHED, STEPS_PER_SIZE
+            return min(max(1, int(self._seconds() / max(self._item_seconds, self._pause))), MAX_BATCH_SIZE), STEPS_PER_SIZE
+        if self._closed >= MIN_SAMPLES and not self._tried:
             self._tried = True
             return 2, 1
-        return 1, KNOWN
+        return 1, MIN_SAMPLES
 
     def _start(self, part: _Part, target: Target[..., Any] | None = None) -> _Part:
         self._open.add(part)
@@ -279,12 +279,12 @@ class Mapping:
         if alone := [index - part.first for index in self._repaired if 0 <= index - part.first < len(part.items)]:
             settings["alone"] = alone
         if not self._chunksize:
-            settings["seconds"] = LONGEST * part.seconds
+            settings["seconds"] = BATCH_OVERRUN_FACTOR * part.seconds
         target = self._batched
         if options.timeout_ms:
             settings["timeout"] = limit = options.timeout_ms / 1000
             # The process looks after the timeout of each call itself. This one is for a process that is stuck.
-            target = target._with(timeout=10 + (limit * self._chunksize if self._chunksize else limit + LONGEST * part.seconds))
+            target = target._with(timeout=10 + (limit * self._chunksize if self._chunksize else limit + BATCH_OVERRUN_FACTOR * part.seconds))
         part.handle = target._submit_batch(part.items, settings)
         return part
 
@@ -296,18 +296,18 @@ class Mapping:
         waited = 0.0
         while not self._parts:
             try:
-                part = self._arrived.get(timeout=None if self._direct or self._sizes is None else SECONDS)
+                part = self._queue.get(timeout=None if self._direct or self._sizes is None else BATCH_SECONDS)
             except Empty:
-                waited += SECONDS
-                self._cut(waited)
+                waited += BATCH_SECONDS
+                self._flush_partial(waited)
                 continue
             if part is None:
-                self._arrived.put(None)  # for the next thread that asks
+                self._queue.put(None)  # for the next thread that asks
                 return None
             self._parts.append(part)
         return self._parts.popleft()
 
-    def _of(self, part: _Part) -> Iterator[Any]:
+    def _results_of(self, part: _Part) -> Iterator[Any]:
         """The results of the items of a step."""
         if part.problem is not None:
             raise part.problem
@@ -320,35 +320,35 @@ class Mapping:
             if not part.alone and self._target.options.retries is not None and not isinstance(exc, _errors.ExecutionCancelled):
                 parts = [self._start(_Part(part.first + i, [item]), self._retried) for i, item in enumerate(part.items)]
                 for each in parts:
-                    yield from self._of(each)
+                    yield from self._results_of(each)
                 return
             for _ in part.items:
-                yield self._raise(_among(exc, part))
+                yield self._raise(_batch_error(exc, part))
             return
         self._close(part)
         if part.alone:
             yield found
             return
-        yield from self._of_batch(part, found)
+        yield from self._results_of_batch(part, found)
 
-    def _of_batch(self, part: _Part, found: dict[str, Any]) -> Iterator[Any]:
+    def _results_of_batch(self, part: _Part, found: dict[str, Any]) -> Iterator[Any]:
         results, failures = found["results"], found["failures"]
         done = len(results)
-        pace = max(found["seconds"] / done, 1e-9)
+        item_seconds = max(found["seconds"] / done, 1e-9)
         if len(part.items) == 1 and self._measured:  # the first call in a process may take longer than others
-            pace = min(pace, self._pace)
-        self._pace, self._measured = pace, True
-        if self._steps < SLOTS and self._closed >= KNOWN:  # now it is known how much a batch can take, so many may be under way
-            self._widen(SLOTS)
+            item_seconds = min(item_seconds, self._item_seconds)
+        self._item_seconds, self._measured = item_seconds, True
+        if self._steps < FULL_WINDOW and self._closed >= MIN_SAMPLES:  # now it is known how much a batch can take, so many may be under way
+            self._widen(FULL_WINDOW)
         self._continue(part, done)
         if not failures:
             yield from results
             return
-        again = {position: self._again(part, position, failure) for position, failure in failures.items() if not self._is_final(failure)}
+        again = {position: self._resubmit(part, position, failure) for position, failure in failures.items() if not self._is_final(failure)}
         failed = self._unread = self._report(part, failures)
         for position, value in enumerate(results):
             if position in again:
-                yield from self._of(again[position])
+                yield from self._results_of(again[position])
                 continue
             if position in failed:
                 try:
@@ -364,7 +364,7 @@ class Mapping:
         retried = self._target.options.retries is not None and failure.get("error", {}).get("retryable") is not False
         return failure["status"] != "alone" and not retried
 
-    def _again(self, batch: _Part, position: int, failure: dict[str, Any]) -> _Part:
+    def _resubmit(self, batch: _Part, position: int, failure: dict[str, Any]) -> _Part:
         """Submits an item of a batch that needs a step of its own, or is retried."""
         assert batch.handle is not None
         part = _Part(batch.first + position, [()])
@@ -387,9 +387,9 @@ class Mapping:
 
     def _report_rest(self) -> None:
         """Reports the failed items of the batches whose results are not read, because the map raises."""
-        with self._turn:
+        with self._lock:
             self._ended = True
-        deadline = time.monotonic() + GRACE
+        deadline = time.monotonic() + GRACE_PERIOD
         for part in sorted(self._open, key=lambda part: part.first):
             if part.alone or part.handle is None or self._failed.full:
                 continue
@@ -403,7 +403,7 @@ class Mapping:
 
     def _continue(self, part: _Part, done: int) -> None:
         """Submits the items that the batch had no time for, in smaller batches."""
-        size = min(max(1, int(part.seconds / self._pace)), BATCH)
+        size = min(max(1, int(part.seconds / self._item_seconds)), MAX_BATCH_SIZE)
         rest = [_Part(part.first + i, part.items[i : i + size], part.seconds) for i in range(done, len(part.items), size)]
         for each in rest:
             self._start(each)
@@ -417,25 +417,25 @@ class Mapping:
 
     def _outcome(self, part: _Part) -> Any:
         assert part.handle is not None
-        if _context.patience.get() is not None:  # the caller is suspended if it takes longer
+        if _context.suspense_timeout_ms.get() is not None:  # the caller is suspended if it takes longer
             return part.handle.result()
-        patience = PATIENCE + (IMPORTS * self._context.import_seconds() if self._shared and not self._measured else 0)
-        while not self._ended and self._steps < MOST:
-            if _has_ended(part.handle, patience):
+        timeout = WIDEN_TIMEOUT + (IMPORT_TIME_FACTOR * self._context.import_seconds() if self._shared and not self._measured else 0)
+        while not self._ended and self._steps < MAX_WINDOW:
+            if _has_ended(part.handle, timeout):
                 break
-            if self._size == 1 and (self._steps < SLOTS or self._overtaken()):
-                self._widen(min(2 * self._steps, MOST))
+            if self._size == 1 and (self._steps < FULL_WINDOW or self._overtaken()):
+                self._widen(min(2 * self._steps, MAX_WINDOW))
         return part.handle.result()
 
     def _overtaken(self) -> bool:
         """Whether half of the steps under way are over, although the first one is not."""
         while True:
             try:
-                part = self._arrived.get(False)
+                part = self._queue.get(False)
             except Empty:
                 break
             if part is None:
-                self._arrived.put(None)
+                self._queue.put(None)
                 break
             self._parts.append(part)
         middle = self._parts[len(self._parts) // 2].handle if self._parts else None
@@ -448,7 +448,7 @@ class Mapping:
         """Makes room for so many steps."""
         more, self._steps = steps - self._steps, steps
         for _ in range(more):
-            self._room.put(None)
+            self._credits.put(None)
         if self._direct:
             self._submit(wait=False)
 
@@ -457,13 +457,13 @@ class Mapping:
         self._closed += 1
         if part.alone:
             elapsed = time.monotonic() - part.since + 1e-9
-            self._pace = min(self._pace or elapsed, elapsed)
-            if self._steps < SLOTS and self._closed >= KNOWN and (self._alone or self._measured and self._pace > SECONDS / 2):  # there will be no batches
-                self._widen(SLOTS)
+            self._item_seconds = min(self._item_seconds or elapsed, elapsed)
+            if self._steps < FULL_WINDOW and self._closed >= MIN_SAMPLES and (self._unbatched or self._measured and self._item_seconds > BATCH_SECONDS / 2):  # there will be no batches
+                self._widen(FULL_WINDOW)
         if _context.active() and part.handle is not None:
             _context.current().forget(part.handle._key)
         for _ in range(part.cost):
-            self._room.put(None)
+            self._credits.put(None)
 
     def _cancel(self) -> None:
         handles = [part.handle for part in list(self._open) if part.handle is not None]
@@ -471,7 +471,7 @@ class Mapping:
         if not _context.active():
             for handle in handles:
                 handle.cancel()
-        elif _context.current().speaks():
+        elif _context.current().is_connected():
             _context.current().cancel([handle._key for handle in handles])
 
 
@@ -492,12 +492,12 @@ def _peek(handle: Execution[Any]) -> Any:
 def check(target: Target[..., Any], chunksize: int | None) -> None:
     if chunksize is not None and (not isinstance(chunksize, int) or isinstance(chunksize, bool) or chunksize < 1):
         raise ValueError(f"chunksize is a number from 1, or None, not {chunksize!r}")
-    problem = "" if chunksize in (None, 1) else _batching.apart(target)
+    problem = "" if chunksize in (None, 1) else _batching.unbatchable_reason(target)
     if problem:
         raise ValueError(f"{target.name} cannot be called in batches, because {problem}. Leave chunksize out")
 
 
-def warn_of_rest(name: str, iterables: tuple[object, ...]) -> None:
+def warn_if_uneven(name: str, iterables: tuple[object, ...]) -> None:
     """As with Python's own map, the shortest iterable ends it. That is seldom what somebody meant who has given lists or texts."""
     lengths = [len(each) for each in iterables if isinstance(each, (list, tuple, str))]
     if len(set(lengths)) > 1:
@@ -506,7 +506,7 @@ def warn_of_rest(name: str, iterables: tuple[object, ...]) -> None:
         print(text, file=sys.stderr)
 
 
-def _among(exc: Exception, part: _Part) -> Exception:
+def _batch_error(exc: Exception, part: _Part) -> Exception:
     """What has ended a batch as a whole, such as the loss of its process; it is not known by which of its items."""
     if len(part.items) == 1:
         return exc

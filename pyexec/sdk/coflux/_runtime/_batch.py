@@ -14,9 +14,9 @@ from _contextvars import copy_context
 from _thread import allocate_lock, start_new_thread
 
 from coflux import _errors, _target
-from coflux._parallel._batching import REFERENCES, refers
+from coflux._parallel._batching import MAX_REFERENCES, is_reference
 from coflux._runtime import _loader, _missing_paths, _shutdown
-from coflux._runtime._execution import Alone
+from coflux._runtime._execution import NeedsOwnStep
 from coflux._serialization import _encoder
 
 TYPE_CHECKING = False
@@ -28,10 +28,10 @@ if TYPE_CHECKING:
     from coflux._context import Context
 
 # A batch whose results take more bytes in memory than this makes no further call.
-LARGE = 32 << 20
+MAX_RESULT_BYTES = 32 << 20
 
 # Values of these types stay as they are, whatever a later call does.
-_FIXED = frozenset((str, int, float, bool, bytes, type(None)))
+_IMMUTABLE = frozenset((str, int, float, bool, bytes, type(None)))
 
 
 def run(context: Context, target: _target.Target[..., Any], items: Sequence[Any], settings: dict[str, Any]) -> dict[str, object]:
@@ -40,13 +40,13 @@ def run(context: Context, target: _target.Target[..., Any], items: Sequence[Any]
 
     What it returns names all results in order, and by position how the other calls have ended, in the form in which select gives outcomes.
     """
-    context.together = True
+    context.in_batch = True
     calls = _Calls(context, target, settings.get("first", 0), settings.get("timeout"))
     seconds, single = settings.get("seconds"), settings.get("single")
     alone = settings.get("alone", ())
     for position, packed in enumerate(items):
         calls.make([packed] if single else packed, position in alone)
-        if seconds is not None and (time.monotonic() - calls.began >= seconds or calls.size > LARGE):
+        if seconds is not None and (time.monotonic() - calls.began >= seconds or calls.size > MAX_RESULT_BYTES):
             break
     return calls.end()
 
@@ -61,36 +61,36 @@ class _Calls:
         self._clean: tuple[int, int] | None = None  # _standing of the empty directory
         self._restore = _seeded()
         self.began = time.monotonic()
-        self._turn = allocate_lock()  # held while a call begins or ends
-        self._over = allocate_lock()  # free when all calls are
-        self._over.acquire()
+        self._lock = allocate_lock()  # held while a call begins or ends
+        self._finished = allocate_lock()  # free when all calls are
+        self._finished.acquire()
         self._since: float | None = self.began  # when the present call began
         if timeout:
-            start_new_thread(self._watch, ())
+            start_new_thread(self._enforce_timeout, ())
 
     def make(self, packed: Sequence[Any], alone: bool) -> None:
         """One call, which finds the process as it was before the first one, but for what the code itself keeps."""
-        self._tidy()
+        self._reset()
         value, size, failure = None, 0, None
         try:
             if alone:
-                raise Alone
-            packed = [_separate(argument)[0] for argument in packed]
+                raise NeedsOwnStep
+            packed = [_isolate(argument)[0] for argument in packed]
             value = copy_context().run(_target.run, self._target.fn, *self._target.parameters.unpack(self._target.name, packed))
             self._context.settle()
-            value, size = _separate(value)
-        except Alone:
+            value, size = _isolate(value)
+        except NeedsOwnStep:
             failure = {"status": "alone"}
         except BaseException as exc:
             if os.getpid() != self._context.channel.pid:
                 raise
             if not isinstance(exc, SystemExit) or exc.code or isinstance(exc, _errors.ExecutionError):
-                failure = self._failed(len(self._results), exc, _encoder.called(self._target.name, packed))
+                failure = self._failed(len(self._results), exc, _encoder.format_call(self._target.name, packed))
         if os.getpid() != self._context.channel.pid:
-            _shutdown.leave()  # a process that user code forked has come to the end of the call: it is not the execution
+            _shutdown.exit_process()  # a process that user code forked has come to the end of the call: it is not the execution
         if failure is not None:
             self._context.abandon()
-        with self._turn:
+        with self._lock:
             if failure is not None:
                 self._failures[len(self._results)] = failure
             self._results.append(value)
@@ -98,9 +98,9 @@ class _Calls:
         self.size += size
 
     def end(self) -> dict[str, object]:
-        with self._turn:
+        with self._lock:
             self._since = None
-        self._over.release()
+        self._finished.release()
         self._context.has_failed = bool(self._failures)
         os.chdir(self._root)
         return self._wire()
@@ -134,21 +134,21 @@ class _Calls:
         self._context.log(5, f"{where}{call and f', {call}'}: {error['type']}: {error['message']}", {})
         return {"status": "error", "error": {**error, "where": f"{call or self._target.name}, {where}"}}
 
-    def _tidy(self) -> None:
+    def _reset(self) -> None:
         """Gives the call an empty working directory, if the module has not chosen one, and the random numbers that the module has seeded."""
         if _loader.directory():
             os.chdir(_loader.directory())
-        elif self._clean is None or self._standing() != self._clean:
+        elif self._clean is None or self._directory_stamp() != self._clean:
             os.chdir(self._directory)
             if _missing_paths.listdir():
                 self._directory = os.path.join(self._root, f"item-{self._first + len(self._results)}")
                 os.mkdir(self._directory)
                 os.chdir(self._directory)
-            self._clean = self._standing()
+            self._clean = self._directory_stamp()
         for restore in self._restore:
             restore()
 
-    def _standing(self) -> tuple[int, int] | None:
+    def _directory_stamp(self) -> tuple[int, int] | None:
         """Changes with each change of the working directory. None if it was changed a moment ago, as the clock of files is coarse."""
         try:
             found = os.stat(".")
@@ -156,37 +156,37 @@ class _Calls:
             return None
         return None if time.time_ns() - found.st_mtime_ns < 20_000_000 else (found.st_ino, found.st_mtime_ns)
 
-    def _watch(self) -> None:
+    def _enforce_timeout(self) -> None:
         """Ends the process when a call is over its time; the results that are there are kept."""
         assert self._timeout is not None
         while True:
-            with self._turn:
+            with self._lock:
                 if self._since is None:
                     return
                 left = self._since + self._timeout - time.monotonic()
                 if left <= 0:
                     self._expire()
-            if self._over.acquire(timeout=left):
+            if self._finished.acquire(timeout=left):
                 return
 
     def _expire(self) -> None:
         reason = f"{self._target.name} took longer than its timeout of {self._timeout:g}s"
         self._failures[len(self._results)] = {"status": "timeout", "error": {"message": reason}}
         self._results.append(None)
-        self._context.end("execution_result", {"result": self._wire()}, _shutdown.LEAST)
+        self._context.end("execution_result", {"result": self._wire()}, _shutdown.MIN_LINGER)
         os._exit(0)
 
 
-def _separate(value: Any) -> tuple[Any, int]:
+def _isolate(value: Any) -> tuple[Any, int]:
     """The value, copied if another call could change it, and its size in bytes. Items may share objects, and functions return what they change later."""
-    if type(value) in _FIXED:
+    if type(value) in _IMMUTABLE:
         return value, sys.getsizeof(value)
-    if refers(value):
-        return value, LARGE // REFERENCES
+    if is_reference(value):
+        return value, MAX_RESULT_BYTES // MAX_REFERENCES
     from coflux._serialization import _fragments
 
     try:
-        return _fragments.copied(value)
+        return _fragments.round_trip(value)
     except Exception:  # what cannot be passed on is refused when the results are sent
         return value, sys.getsizeof(value)
 
@@ -194,8 +194,8 @@ def _separate(value: Any) -> tuple[Any, int]:
 def _seeded() -> list[Callable[[], object]]:
     """What gives the generators that the import has seeded their state back."""
     found: list[Callable[[], object]] = []
-    ahead = sys.modules.get("coflux._runtime._fork_safety")
-    for name in getattr(ahead, "_seeded", ()):
+    fork_safety = sys.modules.get("coflux._runtime._fork_safety")
+    for name in getattr(fork_safety, "_seeded", ()):
         module: Any = sys.modules[name]
         get, put = (module.getstate, module.setstate) if name == "random" else (module.get_state, module.set_state)
         found.append(lambda put=put, state=get(): put(state))  # type: ignore[misc]

@@ -45,7 +45,7 @@ def threads() -> int:
     return len(os.listdir("/proc/self/task"))
 
 
-def sibling(rehearsals: int) -> Callable[[], int] | None:
+def sibling(warmup_runs: int) -> Callable[[], int] | None:
     """What forks: it returns the new process's id, 0 in the new process and a negative number when there is none.
 
     None where it cannot be done: the numbers are those of some machines, and only glibc is known to go along.
@@ -73,7 +73,7 @@ def sibling(rehearsals: int) -> Callable[[], int] | None:
         step.restype = None
 
     # What runs in each new process must have run before (see _rehearsal).
-    for _ in range(rehearsals):
+    for _ in range(warmup_runs):
         before()
         in_child()
 

@@ -23,7 +23,7 @@ from coflux._runtime import (
 from coflux._signatures._manifest import describe_target
 
 # How many of them are named at most.
-MOST_PLAIN = 1000
+MAX_UNDECORATED = 1000
 
 
 def main(names: list[str]) -> int:
@@ -36,18 +36,18 @@ def main(names: list[str]) -> int:
         recorder = _snapshot.record(os.environ["COFLUX_SNAPSHOT"], [root for root in roots if root])
         seeds = _seeds.Seeds()
     errors: list[dict[str, Any]] = []
-    drafts = _write_guard.Drafts()
+    guard = _write_guard.WriteGuard()
     found = load(names, errors)
     if recorder is not None:
         _deferred_imports.load(recorder)
-    drafts.end()
+    guard.end()
     # Whoever serves a module serves what it calls, so the targets of all modules that were imported belong to it.
     targets = _target.importable() if found else []
     manifest: dict[str, Any] = {"targets": [describe_target(target) for target in targets if not target.refusal]}
     refused = [target.problem() for target in targets if target.refusal]
     if refused:
         manifest["refused"] = refused
-    plain = _plain(found)
+    plain = _undecorated(found)
     if plain:
         manifest["plain"] = plain
     if errors:
@@ -85,12 +85,12 @@ def _load(name: str, found: set[str], errors: list[dict[str, Any]]) -> None:
         errors.append(_describe(name, exc))
         return
     found.add(name)
-    for inner in _inside(module):
+    for inner in _submodules(module):
         if not inner.startswith("_"):
             _load(f"{name}.{inner}", found, errors)
 
 
-def _inside(module: ModuleType) -> list[str]:
+def _submodules(module: ModuleType) -> list[str]:
     """The modules and packages in a package."""
     path = list(getattr(module, "__path__", None) or [])
     names = {info.name for info in pkgutil.iter_modules(path)}
@@ -103,14 +103,14 @@ def _inside(module: ModuleType) -> list[str]:
     return sorted(names)
 
 
-def _plain(names: set[str]) -> list[str]:
+def _undecorated(names: set[str]) -> list[str]:
     """The functions of modules that are neither tasks nor workflows: the decorator of one may have been forgotten."""
     found = []
     for name in sorted(names):
         for function, value in vars(sys.modules[name]).items():
             if type(value) is FunctionType and value.__module__ == name and not function.startswith("_"):
                 found.append(f"{name}/{function}")
-    return found[:MOST_PLAIN]
+    return found[:MAX_UNDECORATED]
 
 
 def _describe(name: str, exc: BaseException) -> dict[str, Any]:

@@ -35,11 +35,11 @@ def hint(exc: BaseException | None, file: str, home: str) -> str:
         if type(exc).__module__ == "sqlite3" and str(exc) == "unable to open database file":
             return (
                 "If the path of the database is relative, it begins in the working directory of this execution, which is empty at first."
-                + _instead("jobs.db")
+                + _suggestion("jobs.db")
             )
         if _lacks_file(exc) or "No files found" in str(exc):  # the latter is DuckDB's
             for path in _words(" ".join(word for word in str(exc).split() if "." in word or os.sep in word)):
-                if not os.path.lexists(path) and (hint := _elsewhere(path, file, home)):
+                if not os.path.lexists(path) and (hint := _found_in_project(path, file, home)):
                     return hint
         exc = exc.__cause__ or exc.__context__
     return ""
@@ -52,18 +52,18 @@ def _lacks_file(exc: BaseException) -> bool:
     return type(exc).__name__ == "CalledProcessError" and getattr(exc, "returncode", 0) in (2, 127) and "cd " not in text
 
 
-def unseen(missed: dict[str, bool], file: str, home: str) -> str:
+def for_missing_paths(missed: dict[str, bool], file: str, home: str) -> str:
     """The same for paths at which the execution was told that there is nothing. missed says whether it wanted the files in them."""
     deployed = os.environ.get("COFLUX_DEPLOYED")
     for path, listed in missed.items():
         if os.path.isabs(path):
-            return _gone(path) if _missing_paths.is_gone(path) else _left_out(os.path.relpath(path, deployed))
+            return _removed_hint(path) if _missing_paths.is_of_other_execution(path) else _not_deployed_hint(os.path.relpath(path, deployed))
         if path.startswith(".") and path != ".env" and not path.startswith(".."):
             continue  # the working directory itself, or what tools ask for, such as .git
-        if hint := _elsewhere(path, file, home):
+        if hint := _found_in_project(path, file, home):
             return f"The task has found nothing at {path}. {hint}"
         if listed and deployed and not path.startswith(".."):
-            return f"The task has found no files at {path}. {_begin(path)} {_left_out(path)}"
+            return f"The task has found no files at {path}. {_relative_path_hint(path)} {_not_deployed_hint(path)}"
     if "." in missed and (found := next(filter(_has_data, (os.path.dirname(os.path.abspath(file)), home)), "")):
         return (
             "The task has looked for files in its working directory, which is empty at first."
@@ -93,12 +93,12 @@ def _missing(exc: FileNotFoundError, file: str, home: str) -> str:
         named = os.fspath(named)
     deployed = os.environ.get("COFLUX_DEPLOYED")
     if deployed and isinstance(named, str) and named.startswith(os.path.join(deployed, "")):
-        return _left_out(os.path.relpath(named, deployed))
+        return _not_deployed_hint(os.path.relpath(named, deployed))
     path = os.fsdecode(named) if isinstance(named, (str, bytes)) else ""
     if _relative(path):
         path = ""
-    if _missing_paths.is_gone(path):
-        return _gone(path)
+    if _missing_paths.is_of_other_execution(path):
+        return _removed_hint(path)
     if path.startswith(_SHARED):
         return f"If another task has made {path}, it lies on the machine of that task alone.{_PASS_ON}"
     if named is None:  # some libraries put the path into the message only
@@ -106,32 +106,32 @@ def _missing(exc: FileNotFoundError, file: str, home: str) -> str:
     else:
         paths = [_relative(os.fsdecode(named))] if isinstance(named, (str, bytes)) else []
     for path in filter(None, paths):
-        if hint := _elsewhere(path, file, home):
+        if hint := _found_in_project(path, file, home):
             return hint
     if named is None or not paths or not paths[0] or _is_program(exc, paths[0]):
         return ""
-    return _begin(paths[0]) + _instead(paths[0])
+    return _relative_path_hint(paths[0]) + _suggestion(paths[0])
 
 
-def _left_out(path: str) -> str:
+def _not_deployed_hint(path: str) -> str:
     return (
         f'The deployment does not have {path}. Files that Git ignores are sent if pyproject.toml names them: [tool.coflux] include = ["{path}"].'
         " 'coflux run' sends its one file alone."
     )
 
 
-def _gone(path: str) -> str:
+def _removed_hint(path: str) -> str:
     return f"Another execution has made {path}, and its temporary files and its working directory are removed at its end.{_PASS_ON}"
 
 
-def _elsewhere(path: str, file: str, home: str) -> str:
+def _found_in_project(path: str, file: str, home: str) -> str:
     """Where the project has what the working directory lacks; "" if it has not."""
     folder = os.path.dirname(os.path.abspath(file))
     for place, parents in ((folder, 1), (os.path.dirname(folder), 2), (home, 0)):
         found = os.path.normpath(os.path.join(place, path))
         if os.path.exists(found):
             kind = "folder" if os.path.isdir(found) else "file"
-            return f"{_begin(path)} The {kind} lies at {found}." + _instead(path, parents, found, kind)
+            return f"{_relative_path_hint(path)} The {kind} lies at {found}." + _suggestion(path, parents, found, kind)
     return ""
 
 
@@ -165,11 +165,11 @@ def _is_program(exc: BaseException, path: str) -> bool:
     return os.sep not in path and last is not None and last.tb_frame.f_globals.get("__name__") in ("subprocess", "os")
 
 
-def _begin(path: str) -> str:
+def _relative_path_hint(path: str) -> str:
     return f'Relative paths such as "{path}" begin in the working directory of this execution, which is empty at first.'
 
 
-def _instead(path: str, parents: int = 1, found: str = "", kind: str = "file") -> str:
+def _suggestion(path: str, parents: int = 1, found: str = "", kind: str = "file") -> str:
     if parents:
         place = "beside the module" if parents == 1 else "in the folder above that of the module"
         return f' For a {kind} {place}, write Path(__file__).{"parent." * (parents - 1)}parent / "{path}".'

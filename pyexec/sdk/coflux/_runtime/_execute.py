@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from coflux._runtime._reuse import Process
 
-_usage = _preload.apart(lambda: __import__("coflux._runtime._usage")._runtime._usage)  # a project may have a resource.py
+_usage = _preload.import_isolated(lambda: __import__("coflux._runtime._usage")._runtime._usage)  # a project may have a resource.py
 
 _READY = _json.dumps({"method": "ready", "params": {"version": API_VERSION}}) + b"\n"
 
@@ -42,13 +42,13 @@ def main(channel: Channel | None = None) -> int:
     code = run(channel or Channel.from_environment())
     if code is not None:
         return code
-    _shutdown.leave(_context.entered())
+    _shutdown.exit_process(_context.entered())
     return 0
 
 
 def run(channel: Channel) -> int | None:
     """Waits for an execution and runs it, and those that follow in the same process; the exit status if there is none."""
-    channel.say(_READY)
+    channel.send_raw(_READY)
     message = channel.command()
     if message is None:
         return 0
@@ -82,11 +82,11 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
             if params.get("processors"):
                 from coflux._runtime import _thread_limits
 
-                _thread_limits.bound(params["processors"])
+                _thread_limits.apply(params["processors"])
             if params.get("snapshot") and not _snapshot.serves(params["snapshot"]):
                 _snapshot.install(params["snapshot"])
         target = find(params["module"], params["target"])
-        looks = params.get("look")  # for the trigger of the target, whose own options do not count
+        is_poll = params.get("look")  # for the trigger of the target, whose own options do not count
         if target.options.streams is not None:
             context.streams = target.options.streams.wire()
         context.streams = params.get("streams") or context.streams  # as the call has it
@@ -99,15 +99,15 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
             context.explain = lambda exc: _explain(context, exc, target, home)
         if process is None:
             if params.get("temp_dir"):
-                _keep_temporary(params["temp_dir"])
-            if target.limits and not looks:
+                _set_temp_directory(params["temp_dir"])
+            if target.limits and not is_poll:
                 _limits.apply(target.limits)
             if params.get("secrets"):  # after the import, which sees none
                 os.environ.update(params["secrets"])
             if params.get("reuse"):
                 from coflux._runtime import _reuse
 
-                _process = process = _reuse.Process(home, params.get("temp_dir"), bool(target.reuse) and not looks)
+                _process = process = _reuse.Process(home, params.get("temp_dir"), bool(target.reuse) and not is_poll)
         given = params.get("arguments") or []
         assets = any(reference and reference[0] == "asset" for value in given for reference in (value or {}).get("references") or ())
         if assets or "coflux._files" in sys.modules:
@@ -131,7 +131,7 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
         try:
             run: Any = _target.run
             call: tuple[Any, ...]
-            if looks:
+            if is_poll:
                 from coflux._runtime import _poll
 
                 run, call = _poll.run, (context, target)
@@ -147,7 +147,7 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
                 raise
             value = process = None  # sys.exit() is a way to end well, and ends the process
         if os.getpid() != channel.pid:
-            _shutdown.leave()  # a process that user code forked has come to the end of the function: it is not the execution
+            _shutdown.exit_process()  # a process that user code forked has come to the end of the function: it is not the execution
         if not context.writing:  # else it has hardly begun
             context.explain(None)
         result = value if params.get("items") else context.serialize(value, f"{target.name}() returned")
@@ -159,18 +159,18 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
 
         _shutdown.flush()
         context.explain(exc)
-        context.end("execution_error", {"error": _traceback.describe(exc, target), "used": _usage.so_far()}, _shutdown.LEAST)
+        context.end("execution_error", {"error": _traceback.describe(exc, target), "used": _usage.measure()}, _shutdown.MIN_LINGER)
     else:
         _shutdown.flush()
-        freed = {} if process is None else process.freed(context)
-        context.end("execution_result", {"result": result, "used": _usage.so_far(), **freed}, _shutdown.linger(params, began, target, value))
+        freed = {} if process is None else process.reuse_reply(context)
+        context.end("execution_result", {"result": result, "used": _usage.measure(), **freed}, _shutdown.linger(params, began, target, value))
         if process is not None and freed:
             process.restore()
             return True
     return False
 
 
-def _keep_temporary(directory: str) -> None:
+def _set_temp_directory(directory: str) -> None:
     """Temporary files go to the execution's own directory, unless the import of the module has chosen another one."""
     if os.environ.get("TMPDIR") != _TMPDIR:
         return
@@ -200,7 +200,7 @@ def _explain(context: Context, exc: BaseException | None, target: _target.Target
 
     try:
         code: Any = getattr(unwrapped(target.fn), "__code__", None)
-        hint = "" if code is None else _error_hints.hint(exc, code.co_filename, home) or _error_hints.unseen(missed, code.co_filename, home)
+        hint = "" if code is None else _error_hints.hint(exc, code.co_filename, home) or _error_hints.for_missing_paths(missed, code.co_filename, home)
     except Exception:  # of the error's own methods
         return
     if hint:

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from coflux._durable._history import History
 
 
-class Alone(BaseException):
+class NeedsOwnStep(BaseException):
     """Ends a call that can only be made by a step of its own, because it suspends itself or has checkpoints."""
 
 
@@ -56,8 +56,8 @@ class Submission:
         with self._lock:
             if self._id is not None or self._refusal is not None:
                 return
-            arrival = self._context.arrival(self._number)
-        await arrival
+            reply_future = self._context.reply_future(self._number)
+        await reply_future
 
 
 class Context:
@@ -76,7 +76,7 @@ class Context:
         self.zone_offset: int | None = None  # seconds by which that was ahead of UTC then, by the node's rules
         self.streams: dict[str, Any] = {"buffer": 0}  # how its streams are written, where the code does not say it
         self.checkpoints: dict[str, Any] = {}  # what _checkpoints knows of them, by name
-        self.together = False  # the process makes several calls, one after the other (_batch)
+        self.in_batch = False  # the process makes several calls, one after the other (_batch)
         self.memo = False  # equal calls share one result, if they do not say otherwise
         self.has_failed = False  # one of several calls has
         self.failed_items = 0  # of a batch, for people: its result has their errors
@@ -130,27 +130,27 @@ class Context:
         if first is not None and (len(keys) == 1 or not cancel_remaining):
             return 0, first
         found = self.finish(self._start_select(keys, timeout_ms, suspend, cancel_remaining))
-        return None if found is None else self._learn(keys, found)
+        return None if found is None else self._remember(keys, found)
 
     async def outcome(self, key: Key, timeout_ms: int | None, wait: Wait | None = None) -> dict[str, Any] | None:
         """Returns the outcome of a handle without blocking the event loop. wait orders it among other events."""
         if wait is not None:
             if timeout_ms is not None:  # the loop may be waiting for other things too, so it suspends as a whole
-                self.lonely()
+                self.require_own_step()
                 wait.suspend_at, timeout_ms = time.monotonic() + timeout_ms / 1000, None
             wait.key = key
             wait.is_for(key[1])
         number = None if self.known(key) else self._start_select([key], timeout_ms, True, False)
         if number is not None:
-            await self.arrival(number)
+            await self.reply_future(number)
         if wait is not None:
             await wait.turn()
         if number is None:
             return self.known(key)
         found = self.finish(number)
-        return None if found is None else self._learn([key], found)[1]
+        return None if found is None else self._remember([key], found)[1]
 
-    def arrival(self, number: int) -> Future[None]:
+    def reply_future(self, number: int) -> Future[None]:
         """Is done, in the running event loop, once finish(number) does not block any more."""
         import asyncio
 
@@ -161,18 +161,18 @@ class Context:
             if not reply.done():
                 reply.set_result(None)
 
-        def there() -> None:
+        def notify_loop() -> None:
             try:
                 loop.call_soon_threadsafe(wake)
             except RuntimeError:
                 pass  # the loop was closed, so nothing waits for the reply any more
 
-        self.channel.notice(number, there)
+        self.channel.on_reply(number, notify_loop)
         return reply
 
     def _start_select(self, keys: list[Key], timeout_ms: int | None, suspend: bool, cancel_remaining: bool) -> int:
         if suspend and timeout_ms is not None:
-            self.lonely()
+            self.require_own_step()
         params: dict[str, object] = {"handles": _handles(keys), "suspend": suspend}
         if timeout_ms is not None:
             params["timeout_ms"] = timeout_ms
@@ -186,7 +186,7 @@ class Context:
             self.channel.drain()  # the other waits may have been answered meanwhile, and must not go on
             os._exit(0)
 
-    def _learn(self, keys: list[Key], found: dict[str, Any]) -> tuple[int, dict[str, Any]]:
+    def _remember(self, keys: list[Key], found: dict[str, Any]) -> tuple[int, dict[str, Any]]:
         winner: int = found["winner"]
         return winner, self._outcomes.setdefault(keys[winner], found)
 
@@ -194,17 +194,17 @@ class Context:
         if keys:
             self.ask("cancel", {"handles": _handles(keys)})
 
-    def lonely(self) -> None:
+    def require_own_step(self) -> None:
         """Begins what only a call with a step of its own can do. If the process makes several calls, this one is made again, by such a step."""
-        if self.together:
-            raise Alone
+        if self.in_batch:
+            raise NeedsOwnStep
 
     def suspend(self, execute_after: int | None, delay: int | None, stream_wait: dict[str, object] | None = None, replays: bool = False) -> NoReturn:
         """execute_after: epoch milliseconds; delay: what that was made of, if it was, which no clock can bend; stream_wait: an item of a stream.
 
         replays: the next attempt replays what this one has observed.
         """
-        self.lonely()
+        self.require_own_step()
         for stream in (sys.stdout, sys.stderr):
             stream.flush()
         params: dict[str, object] = {} if execute_after is None else {"execute_after": execute_after}
@@ -224,7 +224,7 @@ class Context:
         return number
 
     def log(self, level: int, template: str | None, values: dict[str, object]) -> None:
-        self.tell([self.message(level, template, values)])
+        self.send_logs([self.message(level, template, values)])
 
     def message(self, level: int, template: str | None, values: dict[str, object]) -> dict[str, Any]:
         params: dict[str, Any] = {"level": level}
@@ -234,9 +234,9 @@ class Context:
             params["values"] = {key: self._shown(value) for key, value in values.items()}
         return params
 
-    def tell(self, messages: list[dict[str, Any]]) -> None:
+    def send_logs(self, messages: list[dict[str, Any]]) -> None:
         """Sends log messages."""
-        if self.speaks():
+        if self.is_connected():
             for params in messages:
                 self.notify("log", params)
         elif messages:
@@ -244,7 +244,7 @@ class Context:
 
             _output.mark(messages)
 
-    def speaks(self) -> bool:
+    def is_connected(self) -> bool:
         """Whether the engine hears this process on its channel: not after its last word, and not if user code has forked it."""
         return (not self.over or self.writing > 0) and self.channel.pid == os.getpid()
 

@@ -25,7 +25,7 @@ from coflux._signatures import _conversion
 _calls: dict[tuple[str, str], _Recorded] = {}
 
 
-class _Folder:
+class _FixDirectory:
     """Answers from the folder what _carry and _local would ask a mesh."""
 
     def __init__(self, own: str) -> None:
@@ -50,7 +50,7 @@ class _Folder:
         mesh: Any = self
         return _values._value(mesh, document["value"], document.get("exact"))
 
-    def keep_result(self, value: Any, problem: str) -> None:
+    def save_result(self, value: Any, problem: str) -> None:
         """Notes for 'coflux fix --done' that the step has succeeded, with its result or why that cannot be used."""
         mesh: Any = self
         encoded = ""
@@ -93,10 +93,10 @@ def _own_frames(frames: types.TracebackType | None) -> types.TracebackType | Non
 
 
 def _run(folder: str) -> tuple[str, Any]:
-    stored = _Folder(os.path.join(folder, ".coflux"))
-    bench, step = stored.read("bench.json"), stored.read("values.json")
-    sys.path[1:1] = [os.path.join(folder, path) for path in bench["path"]]
-    os.chdir(os.path.join(folder, bench["code"]))
+    stored = _FixDirectory(os.path.join(folder, ".coflux"))
+    layout, step = stored.read("bench.json"), stored.read("values.json")
+    sys.path[1:1] = [os.path.join(folder, path) for path in layout["path"]]
+    os.chdir(os.path.join(folder, layout["code"]))
     _loader.load(step["module"])
     target = _target.find(step["module"], step["target"])
     if target is None:
@@ -123,14 +123,14 @@ def _run(folder: str) -> tuple[str, Any]:
         items, settings = arguments
         known = _calls.get((target.module, target.name), _Recorded(stored))
         results = [(known.take(item) or [_call(target, function, item)])[0] for item in _arguments(items, settings)]
-        stored.keep_result(None, "the step is a batch")
+        stored.save_result(None, "the step is a batch")
         return target.name, results
     if step["outside"]:
         arguments = _conversion.convert(target.name, function, arguments, exact)
     if "coflux._files" in sys.modules:
         arguments = _conversion.convert(target.name, function, arguments, only_files=True)
     result = _call(target, function, arguments)
-    stored.keep_result(result, "it is a stream" if _generates(function) else "")
+    stored.save_result(result, "it is a stream" if _generates(function) else "")
     return target.name, result
 
 
@@ -171,7 +171,7 @@ async def _ready(value: Any) -> Any:
 class _Recorded:
     """The finished calls of one target. Each answers one call."""
 
-    def __init__(self, stored: _Folder) -> None:
+    def __init__(self, stored: _FixDirectory) -> None:
         self._stored, self._lock = stored, threading.Lock()
         self.calls: collections.deque[dict[str, Any]] = collections.deque()
         self.batches: list[dict[str, Any]] = []

@@ -23,7 +23,7 @@ _SHAREABLE = ("/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urando
 _GPUS = ("/dev/nvidia", "/dev/kfd")
 
 
-class Unfit(Exception):
+class NotForkable(Exception):
     """Why a process must not be forked: what its import does, in the words of a sentence after that."""
 
 
@@ -36,25 +36,25 @@ class Files:
     def keep(self, fd: int) -> None:
         link = os.readlink(f"/proc/self/fd/{fd}")
         if link.startswith(_GPUS):
-            raise Unfit("uses a GPU")
+            raise NotForkable("uses a GPU")
         if link in _SHAREABLE:
             self.kept[fd] = None
             return
         kind = os.fstat(fd).st_mode
         if not stat.S_ISREG(kind) and not stat.S_ISDIR(kind):
-            raise Unfit(f"opens {_named(link)} and keeps it open")
+            raise NotForkable(f"opens {_named(link)} and keeps it open")
         import fcntl
 
         flags = fcntl.fcntl(fd, fcntl.F_GETFL) & ~os.O_NOFOLLOW
         if flags & os.O_ACCMODE != os.O_RDONLY and not flags & os.O_APPEND:
-            raise Unfit(f"opens {link} for writing and keeps it open; open it inside of the function")
+            raise NotForkable(f"opens {link} for writing and keeps it open; open it inside of the function")
         try:
             os.close(os.open(f"/proc/self/fd/{fd}", flags))
         except OSError:
-            raise Unfit(f"opens {link}, which cannot be opened again") from None
+            raise NotForkable(f"opens {link}, which cannot be opened again") from None
         self.kept[fd] = (flags, os.get_inheritable(fd))
 
-    def open_again(self) -> None:
+    def reopen(self) -> None:
         for fd, how in self.kept.items():
             if how is not None:
                 fresh = os.open(f"/proc/self/fd/{fd}", how[0])
@@ -73,27 +73,27 @@ def load(snapshot: str, names: list[str]) -> Files:
     _output.install(None)
     _snapshot.install(snapshot)
     seeds = _seeds.Seeds()
-    drafts = _write_guard.Drafts()
+    guard = _write_guard.WriteGuard()
     for name in names:
         _loader.load(name)
-    drafts.end()
+    guard.end()
     seeds.stop()
-    for path in drafts.written.values():
-        raise Unfit(f"opens {path} for writing, which empties it each time; open it inside of the function")
+    for path in guard.written.values():
+        raise NotForkable(f"opens {path} for writing, which empties it each time; open it inside of the function")
     check()
     if not _openmp.end_threads():
-        raise Unfit("computes with OpenMP, whose threads an old library cannot end before a fork; do it in the functions, and the module can be forked")
+        raise NotForkable("computes with OpenMP, whose threads an old library cannot end before a fork; do it in the functions, and the module can be forked")
     files = Files()
     for fd in sorted(_descriptors() - before):
         files.keep(fd)
     for path in sorted(_shared_memory() - shared):
-        raise Unfit(f"shares memory with other processes ({path})")
+        raise NotForkable(f"shares memory with other processes ({path})")
     gc.collect()
     _check_objects()
     _check_generators()
     for name in seeds.holding(snapshot):
         if len(names) > 1:  # for some of the modules it may hold, for others not
-            raise Unfit(
+            raise NotForkable(
                 f"seeds the global generator of {name} ({seeds.places[name]}), which must not reach the tasks of other modules;"
                 " seed it in the functions that draw from it, and the modules can be forked"
             )
@@ -119,16 +119,16 @@ def _check_generators() -> None:
     if not kinds:
         return
     found = []
-    for thing in gc.get_objects():
-        kind = type(thing)
+    for obj in gc.get_objects():
+        kind = type(obj)
         if kind.__name__ == "_RandomNameSequence" and kind.__module__ == "tempfile":
-            shared.append(getattr(thing, "_rng", None))
-        elif issubclass(kind, kinds) and kind.__name__ != "SystemRandom" and not _has_seed(thing):
-            found.append(thing)
-    for thing in found:
-        if not any(thing is other for other in shared):
-            kind = type(thing)
-            raise Unfit(
+            shared.append(getattr(obj, "_rng", None))
+        elif issubclass(kind, kinds) and kind.__name__ != "SystemRandom" and not _has_seed(obj):
+            found.append(obj)
+    for obj in found:
+        if not any(obj is other for other in shared):
+            kind = type(obj)
+            raise NotForkable(
                 f"makes a generator of random numbers ({kind.__module__}.{kind.__qualname__}), which forks would draw"
                 " the same numbers from; make it in the functions that use it, and the module can be forked"
             )
@@ -152,12 +152,12 @@ def check() -> None:
         threading = sys.modules.get("threading")
         names = [thread.name for thread in threading.enumerate()] if threading else []
         others = ", ".join(name for name in names if name != "MainThread")
-        raise Unfit("starts threads" + (f" ({others})" if others else ""))
+        raise NotForkable("starts threads" + (f" ({others})" if others else ""))
     try:
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     except ChildProcessError:
         return
-    raise Unfit("starts processes")
+    raise NotForkable("starts processes")
 
 
 def _check_objects() -> None:
@@ -165,12 +165,12 @@ def _check_objects() -> None:
         for found in gc.get_objects():
             kind = type(found)
             if kind.__name__ in ("Channel", "_Server", "Server") and kind.__module__.split(".")[0] == "grpc":
-                raise Unfit("opens a gRPC channel")
+                raise NotForkable("opens a gRPC channel")
     weakref = sys.modules.get("weakref")
     if weakref is not None:
         for entry in list(weakref.finalize._registry.values()):
             if entry.atexit and getattr(entry.func, "__module__", "") == "tempfile":
-                raise Unfit("makes a temporary directory")
+                raise NotForkable("makes a temporary directory")
 
 
 def _descriptors() -> set[int]:
@@ -201,7 +201,7 @@ def _named(link: str) -> str:
     return link
 
 
-def spare_threading() -> Callable[[], None]:
+def disable_threading_hook() -> Callable[[], None]:
     """Makes the handler of forks of Python's threading do nothing until what is returned is called, in the new process.
 
     It makes locks anew and forgets the threads that are gone. Where there is one thread, none of it is needed, and
@@ -217,11 +217,11 @@ def spare_threading() -> Callable[[], None]:
         return _nothing
     code = handler.__code__
 
-    def give_back() -> None:
+    def restore() -> None:
         handler.__code__ = code
 
     handler.__code__ = _nothing.__code__
-    return give_back
+    return restore
 
 
 def _nothing() -> None:

@@ -43,7 +43,7 @@ def main(snapshot: str = "", names: list[str] | None = None) -> int:
     _preload.load()
     try:
         server = _Server(snapshot, names or [])
-    except _fork_safety.Unfit as exc:
+    except _fork_safety.NotForkable as exc:
         _refuse(f"{'its import' if snapshot else 'the start of Python'} {exc}")
     if server.serve():
         code = _execute.main(server.channel)
@@ -81,8 +81,8 @@ class _Server:
 
         from coflux._runtime import _warmup
 
-        self._guard = os.getppid()
-        self._room = _socket.CMSG_SPACE(8 * 4)
+        self._supervisor_pid = os.getppid()
+        self._ancillary_size = _socket.CMSG_SPACE(8 * 4)
         libc = ctypes.CDLL(None)
         self._prctl, self._syscall = libc.prctl, libc.syscall
         self._prctl(_PR_SET_PDEATHSIG, _SIGKILL, 0, 0, 0)  # as it is; the first call costs more
@@ -100,16 +100,16 @@ class _Server:
         for path in os.environ.get("PYTHONPATH", "").split(os.pathsep):
             sys.path_importer_cache.pop(path, None)
         self._control = _control()
-        self._born = os.pipe()
-        os.set_blocking(self._born[0], False)
+        self._pid_pipe = os.pipe()
+        os.set_blocking(self._pid_pipe[0], False)
         for _ in range(_warmup.RUNS):
-            self._files.open_again()
+            self._files.reopen()
             _fork_safety.reseed()
-        _warmup.rehearse()
+        _warmup.run()
         gc.collect()
-        self._give_back = _fork_safety.spare_threading()
+        self._restore_threading_hook = _fork_safety.disable_threading_hook()
         gc.freeze()  # a collection in an executor would copy every page otherwise
-        self._orders: dict[int, dict[str, Any]] = {}  # by number, of the requests that are served
+        self._confinements: dict[int, dict[str, Any]] = {}  # by number, of the requests that are served
         self._highest = max(int(name) for name in os.listdir("/proc/self/fd"))
         _send(self._control, {"ready": True})
 
@@ -130,25 +130,25 @@ class _Server:
         from coflux import _json
 
         requests: dict[int, list[int]] = {}
-        self._orders.clear()
+        self._confinements.clear()
         while len(requests) < _BATCH:
             try:
-                data, ancillary, _, _ = self._control.recvmsg(4096, self._room, _MSG_DONTWAIT if requests else 0)
+                data, ancillary, _, _ = self._control.recvmsg(4096, self._ancillary_size, _MSG_DONTWAIT if requests else 0)
             except BlockingIOError:
                 break
             if not data:
                 return {}  # what it still holds ends with it
-            order = _json.loads(data)
-            requests[order["id"]] = _descriptors(ancillary)
-            if "mark" in order:
+            request = _json.loads(data)
+            requests[request["id"]] = _descriptors(ancillary)
+            if "mark" in request:
                 import resource  # noqa: F401  # here, and not in each executor
 
-                self._orders[order["id"]] = order
+                self._confinements[request["id"]] = request
         return requests
 
     def _fork(self, requests: dict[int, list[int]]) -> dict[int, int] | None:
         """The pids of new executors by their numbers, None in an executor."""
-        pids = self._fork_between(requests) if self._sibling is None else self._fork_siblings(self._sibling, requests)
+        pids = self._fork_via_intermediate(requests) if self._sibling is None else self._fork_siblings(self._sibling, requests)
         if pids is not None:
             for fds in requests.values():
                 for fd in fds:
@@ -163,7 +163,7 @@ class _Server:
             executor = fork()
             if executor == 0:
                 try:
-                    self._become(number, requests, 0)
+                    self._become_executor(number, requests, 0)
                     return None
                 except BaseException:
                     os._exit(1)
@@ -172,31 +172,31 @@ class _Server:
             pids[number] = executor
         return pids
 
-    def _fork_between(self, requests: dict[int, list[int]]) -> dict[int, int] | None:
+    def _fork_via_intermediate(self, requests: dict[int, list[int]]) -> dict[int, int] | None:
         """The pids of new executors by their numbers, None in an executor."""
-        between = -1
+        intermediate = -1
         try:
-            between = os.fork()
+            intermediate = os.fork()
         except OSError:
             pass  # the limit of processes, or no memory: the node starts an executor instead, and says why that fails
-        if between == 0:
+        if intermediate == 0:
             try:
-                between = os.getpid()
+                intermediate = os.getpid()
                 number = self._fork_each(requests)
                 if number is None:
                     os._exit(0)
-                self._become(number, requests, between)
+                self._become_executor(number, requests, intermediate)
                 return None
             except BaseException:
                 os._exit(1)
-        if between < 0:
+        if intermediate < 0:
             return {}
-        status = os.waitpid(between, 0)[1]
+        status = os.waitpid(intermediate, 0)[1]
         if os.WIFSIGNALED(status):  # it did not tell of all that it forked
             raise SystemExit(f"a process that it forked was killed by signal {os.WTERMSIG(status)}")
         pids = {}
         try:
-            while record := os.read(self._born[0], _RECORD):
+            while record := os.read(self._pid_pipe[0], _RECORD):
                 pids[int.from_bytes(record[:8], "little")] = int.from_bytes(record[8:], "little")
         except BlockingIOError:
             pass  # that were all
@@ -211,15 +211,15 @@ class _Server:
             if executor == 0:
                 return number
             os.setpgid(executor, executor)
-            os.write(self._born[1], number.to_bytes(8, "little") + executor.to_bytes(4, "little"))
+            os.write(self._pid_pipe[1], number.to_bytes(8, "little") + executor.to_bytes(4, "little"))
         return None
 
-    def _become(self, number: int, requests: dict[int, list[int]], between: int) -> None:
-        self._give_back()
+    def _become_executor(self, number: int, requests: dict[int, list[int]], intermediate: int) -> None:
+        self._restore_threading_hook()
         fds = requests[number][:_OWN]
         highest = max(self._highest, *(fd for fds in requests.values() for fd in fds))
-        if number in self._orders:
-            self._set_apart(self._orders[number], requests[number][_OWN:])
+        if number in self._confinements:
+            self._confine(self._confinements[number], requests[number][_OWN:])
         for own, fd in enumerate(fds):
             os.dup2(fd, own, own < _PROTOCOL)
         self.channel.pid = os.getpid()
@@ -229,23 +229,23 @@ class _Server:
             os.closerange(low, fd)
             low = fd + 1
         os.closerange(low, highest + 1)
-        self._files.open_again()
+        self._files.reopen()
         _fork_safety.reseed()
-        while between and os.getppid() == between:
+        while intermediate and os.getppid() == intermediate:
             time.sleep(0.0002)
         # Only now, because it is also sent when a process gets a new parent.
-        if self._prctl(_PR_SET_PDEATHSIG, _SIGKILL, 0, 0, 0) != 0 or os.getppid() != self._guard:
+        if self._prctl(_PR_SET_PDEATHSIG, _SIGKILL, 0, 0, 0) != 0 or os.getppid() != self._supervisor_pid:
             os._exit(1)
 
 
-    def _set_apart(self, order: dict[str, Any], ruleset: list[int]) -> None:
+    def _confine(self, request: dict[str, Any], ruleset: list[int]) -> None:
         """Does what the supervisor cannot do, because the executor runs as another user."""
         import resource
 
         from coflux import _limits
 
-        resource.setrlimit(_RLIMIT_LOCKS, (order["mark"], resource.getrlimit(_RLIMIT_LOCKS)[1]))
-        _limits.apply(order["limits"])
+        resource.setrlimit(_RLIMIT_LOCKS, (request["mark"], resource.getrlimit(_RLIMIT_LOCKS)[1]))
+        _limits.apply(request["limits"])
         for fd in ruleset:
             if self._syscall(_RESTRICT_SELF, fd, 0) != 0:
                 raise OSError("the executor cannot be set apart")

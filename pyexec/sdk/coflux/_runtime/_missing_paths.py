@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
-MOST = 1000  # paths
+MAX_PATHS = 1000  # paths
 
 listdir = os.listdir  # for this package, whose own looks do not count
 _directory = ""  # the working directory of the execution; "" between executions
@@ -28,13 +28,13 @@ def install() -> None:
     if hasattr(os.stat, "__wrapped__"):
         return
     for name in ("stat", "lstat", "access", "listdir", "scandir"):
-        ask = getattr(os, name)
-        noting = _Noting(ask, "os", name in ("listdir", "scandir"))
-        for able in (os.supports_dir_fd, os.supports_effective_ids, os.supports_fd, os.supports_follow_symlinks):
-            if ask in able:
-                able.add(noting)
-        setattr(os, name, noting)
-    io.open = builtins.open = _Noting(open, "io")
+        function = getattr(os, name)
+        recorder = _Recorder(function, "os", name in ("listdir", "scandir"))
+        for supported in (os.supports_dir_fd, os.supports_effective_ids, os.supports_fd, os.supports_follow_symlinks):
+            if function in supported:
+                supported.add(recorder)
+        setattr(os, name, recorder)
+    io.open = builtins.open = _Recorder(open, "io")
 
 
 def begin() -> None:
@@ -59,31 +59,31 @@ def end() -> dict[str, bool]:
     return found
 
 
-class _Noting:
+class _Recorder:
     """Stands for one of Python's functions. A function written in Python would become a method where a class has it as an attribute."""
 
-    def __init__(self, ask: Callable[..., Any], module: str, lists: bool = False) -> None:
-        self.__wrapped__, self._lists = ask, lists  # inspect looks there for the signature
-        self.__name__ = self.__qualname__ = ask.__name__
-        self.__module__, self.__doc__ = module, ask.__doc__
+    def __init__(self, function: Callable[..., Any], module: str, lists: bool = False) -> None:
+        self.__wrapped__, self._lists = function, lists  # inspect looks there for the signature
+        self.__name__ = self.__qualname__ = function.__name__
+        self.__module__, self.__doc__ = module, function.__doc__
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         try:
             found = self.__wrapped__(*args, **kwargs)
         except (FileNotFoundError, NotADirectoryError):
             if _directory:
-                _note(args[0] if args else next(iter(kwargs.values()), None), kwargs)
+                _record(args[0] if args else next(iter(kwargs.values()), None), kwargs)
             raise
         if _directory and (found is False or self._lists and _is_here(args[0] if args else ".") and _is_empty(_directory)):
-            _note(args[0] if args else ".", kwargs)
+            _record(args[0] if args else ".", kwargs)
         return found
 
     def __reduce__(self) -> str:
         return self.__name__
 
 
-def _note(path: Any, how: dict[str, Any]) -> None:
-    if how.get("dir_fd") is not None or isinstance(path, int) or len(_missed) >= MOST:
+def _record(path: Any, how: dict[str, Any]) -> None:
+    if how.get("dir_fd") is not None or isinstance(path, int) or len(_missed) >= MAX_PATHS:
         return
     try:
         path = os.fsdecode(path)
@@ -94,7 +94,7 @@ def _note(path: Any, how: dict[str, Any]) -> None:
     listed = _is_listed()
     if os.path.isabs(path):
         deployed = os.environ.get("COFLUX_DEPLOYED")
-        if is_gone(path) or listed and deployed and path.startswith(deployed + os.sep):
+        if is_of_other_execution(path) or listed and deployed and path.startswith(deployed + os.sep):
             _missed[path] = listed
         if not (path + os.sep).startswith(_directory + os.sep):
             return
@@ -115,7 +115,7 @@ def _is_listed() -> bool:
     return False
 
 
-def is_gone(path: str) -> bool:
+def is_of_other_execution(path: str) -> bool:
     """Whether the path lies among the files of another execution: in its working directory, or with its temporary files."""
     if any(own and path.startswith(own + os.sep) for own in (_directory, os.environ.get("TMPDIR"))):
         return False

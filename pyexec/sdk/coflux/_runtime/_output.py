@@ -33,21 +33,21 @@ MARK = b"\x1ecoflux "
 MARKED_LIMIT, PIECE = 60000, 8192
 
 # A progress bar overwrites its line several times a second. Its state becomes a line of the log this often, in seconds, and at the end.
-PROGRESS_EVERY = 10.0
+PROGRESS_INTERVAL = 10.0
 
 # How a traceback names a file of this package.
 _OWN = f'  File "{ROOT}'
 
 _outputs: list["Output"] = []
-_forgets = False  # forked processes do
+_fork_hook_installed = False  # forked processes do
 
 
 def install(context: Context | None) -> None:
     """Puts the objects into sys; None in a fork server, whose executors give them their context: modules may have kept them."""
-    global _forgets
-    if context is not None and not _forgets:
-        _forgets = True
-        os.register_at_fork(after_in_child=_forget)
+    global _fork_hook_installed
+    if context is not None and not _fork_hook_installed:
+        _fork_hook_installed = True
+        os.register_at_fork(after_in_child=_reset_after_fork)
     if _outputs:
         for output in _outputs:
             output._enter(context)
@@ -56,10 +56,10 @@ def install(context: Context | None) -> None:
     err = Output(context, 3, sys.__stderr__, "<stderr>")  # type: ignore[arg-type]
     sys.stdout, sys.stderr = out, err
     _outputs[:] = [out, err]
-    _import_hooks.Watcher(("logging",), _hear_more)
+    _import_hooks.Watcher(("logging",), _log_from_info)
 
 
-def _hear_more(_: str, logging: Any) -> None:
+def _log_from_info(_: str, logging: Any) -> None:
     """Python itself drops what is below WARNING. This comes before the user's code, so a level that it sets holds."""
     if logging.root.level == logging.WARNING:
         logging.root.setLevel(logging.INFO)
@@ -72,7 +72,7 @@ def finish() -> None:
         output._send_rest(final=True)
 
 
-def _forget() -> None:
+def _reset_after_fork() -> None:
     # The process that user code forked must not repeat the parent's unfinished line, nor wait for a lock that a thread of the parent held.
     for output in _outputs:
         output._lock, output._rest, output._open = RLock(), "", False
@@ -155,7 +155,7 @@ class Output(io.TextIOBase):
     def write(self, text: str) -> int:
         if not isinstance(text, str):
             raise TypeError(f"write() argument must be str, not {type(text).__name__}")
-        if self._context is None or not self._speaks() and not self._captured():
+        if self._context is None or not self._is_connected() and not self._captured():
             _write_all(self._real.fileno(), text.encode("utf-8", "backslashreplace"))
             return len(text)
         length = len(text)
@@ -189,8 +189,8 @@ class Output(io.TextIOBase):
     def close(self) -> None:
         self.flush()
 
-    def _speaks(self) -> bool:
-        return self._context is not None and self._context.speaks()
+    def _is_connected(self) -> bool:
+        return self._context is not None and self._context.is_connected()
 
     def _captured(self) -> bool:
         """Whether the engine reads the descriptor: a forked process may have put a file there."""
@@ -208,8 +208,8 @@ class Output(io.TextIOBase):
         if not isinstance(number, int) or not isinstance(name, str):
             return self._level, {}
         level = 5 if number >= 40 else 4 if number >= 30 else 2 if number >= 20 else 0
-        told = name == "root" or name in text or "{logger}" in text  # the last would be taken for a placeholder
-        return level, {} if told else {"logger": name}
+        redundant = name == "root" or name in text or "{logger}" in text  # the last would be taken for a placeholder
+        return level, {} if redundant else {"logger": name}
 
     def _send_rest(self, final: bool = False) -> None:
         with self._lock:
@@ -219,7 +219,7 @@ class Output(io.TextIOBase):
                 now = time.monotonic()
                 if self._progress_sent is None:
                     self._progress_sent = now
-                if now - self._progress_sent < PROGRESS_EVERY:
+                if now - self._progress_sent < PROGRESS_INTERVAL:
                     return
                 self._progress_sent = now
                 final = True
@@ -243,7 +243,7 @@ class Output(io.TextIOBase):
                     messages[-1]["open"] = self._open = False
         if messages and not ends:
             messages[-1]["open"] = self._open = True
-        context.tell(messages)
+        context.send_logs(messages)
 
 
 def _without_own_frames(text: str) -> str:

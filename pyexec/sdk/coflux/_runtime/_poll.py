@@ -23,10 +23,10 @@ if TYPE_CHECKING:
     from typing import Any
 
 # How many things a function may return.
-MOST = 100_000
+MAX_EVENTS = 100_000
 
 # How many are on their way to the node at once.
-AHEAD = 100
+MAX_IN_FLIGHT = 100
 
 
 def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
@@ -38,20 +38,20 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
     state = copy.deepcopy(before)
     _context.leave()
     try:
-        things = _things(source, state)
+        events = _call_trigger(source, state)
     finally:
         _context.enter(context)
     if not source.has_state:
-        digests = {_digest(source, thing): thing for thing in things}
-        things, state = [thing for digest, thing in digests.items() if digest not in before], _seen(before, digests, source.remember)
-    for number, argument in enumerate(_batches(things, source.settings["batch"]), 1):
+        digests = {_digest(source, event): event for event in events}
+        events, state = [event for digest, event in digests.items() if digest not in before], _seen(before, digests, source.remember)
+    for number, argument in enumerate(_batches(events, source.settings["batch"]), 1):
         value = context.serialize(argument, f"{source.__name__}() returned")
         context.submit({"module": target.module, "target": target.name, "type": "workflow", "arguments": [value]})
-        if number % AHEAD == 0:
+        if number % MAX_IN_FLIGHT == 0:
             context.settle()
     if _differs(state, before):
         context.notify("checkpoint_update", {"set": {name: context.serialize(state, f"{source.__name__}() has put into its state")}})
-    elif things:
+    elif events:
         context.log(4, f"{source.__name__}() has left its state as it was, so its next look may find the same things again", {})
 
 
@@ -59,11 +59,11 @@ def _seen(before: dict[str, int], present: Iterable[str], remember: int) -> dict
     """The digests of the things that are not new: each with 0, or with the time since when it is gone."""
     now = time.time_ns() // 10**6
     gone = {digest: since or now for digest, since in before.items() if now - (since or now) < remember}
-    latest = sorted(gone, key=gone.__getitem__)[-MOST:] if remember else []
+    latest = sorted(gone, key=gone.__getitem__)[-MAX_EVENTS:] if remember else []
     return dict(sorted({**{digest: gone[digest] for digest in latest}, **dict.fromkeys(present, 0)}.items()))
 
 
-def _things(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]:
+def _call_trigger(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]:
     found = source.fn(state) if source.has_state else source.fn()
     if hasattr(found, "cr_await") or hasattr(found, "ag_frame"):
         import asyncio
@@ -73,23 +73,23 @@ def _things(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]:
         return []
     if not isinstance(found, (Sequence, Set, Iterator, KeysView, ValuesView)) or isinstance(found, (str, bytes, bytearray)):
         raise TypeError(f"{source.__name__}() has to return a list of things, not {type(found).__name__}: write [thing] for one")
-    things = list(islice(found, MOST + 1))
-    if len(things) > MOST:
-        raise ValueError(f"{source.__name__}() has returned more than {MOST:,} things: return the first ones, and note in its state where to go on")
-    return things
+    events = list(islice(found, MAX_EVENTS + 1))
+    if len(events) > MAX_EVENTS:
+        raise ValueError(f"{source.__name__}() has returned more than {MAX_EVENTS:,} things: return the first ones, and note in its state where to go on")
+    return events
 
 
 async def _awaited(found: Any) -> Any:
-    return await found if hasattr(found, "cr_await") else [thing async for thing in found]
+    return await found if hasattr(found, "cr_await") else [event async for event in found]
 
 
-def _batches(things: list[Any], batch: int) -> Iterable[Any]:
-    if not batch or not things:
-        return things
-    size = len(things) if batch == _triggers.ALL else batch
-    skipped = [thing for thing in things if isinstance(thing, Skipped)]  # each fails a run of its own
-    things = [thing for thing in things if not isinstance(thing, Skipped)]
-    return [*(things[start : start + size] for start in range(0, len(things), size)), *skipped]
+def _batches(events: list[Any], batch: int) -> Iterable[Any]:
+    if not batch or not events:
+        return events
+    size = len(events) if batch == _triggers.ALL else batch
+    skipped = [event for event in events if isinstance(event, Skipped)]  # each fails a run of its own
+    events = [event for event in events if not isinstance(event, Skipped)]
+    return [*(events[start : start + size] for start in range(0, len(events), size)), *skipped]
 
 
 def _differs(state: object, before: object) -> bool:
@@ -99,7 +99,7 @@ def _differs(state: object, before: object) -> bool:
         return True
 
 
-def _digest(source: _triggers.Trigger, thing: object) -> str:
+def _digest(source: _triggers.Trigger, event: object) -> str:
     """Equal for equal things, in every process. What Python pickles is not."""
 
     def plain(value: Any) -> Any:
@@ -112,7 +112,7 @@ def _digest(source: _triggers.Trigger, thing: object) -> str:
         raise TypeError(f"things of the type {type(value).__name__} cannot be compared with those of the look before")
 
     try:
-        text = json.dumps(thing, sort_keys=True, default=plain)
+        text = json.dumps(event, sort_keys=True, default=plain)
     except TypeError as exc:
         raise TypeError(f"{source.__name__}(): {exc}. Return plain values, or give the function a parameter for its state") from None
     return hashlib.sha256(text.encode()).hexdigest()[:24]

@@ -18,7 +18,7 @@ def load() -> None:
     from coflux._runtime import _missing_paths
 
     _missing_paths.install()
-    apart(_modules)
+    import_isolated(_modules)
 
 
 def _modules() -> None:
@@ -34,7 +34,7 @@ def _modules() -> None:
     from coflux._signatures import _conversion  # noqa: F401
 
 
-def apart(imports: Callable[[], T]) -> T:
+def import_isolated(imports: Callable[[], T]) -> T:
     """Modules of the user that have the name of one of Python's are not taken for it, and take its place when the user imports them."""
     own = [os.path.realpath(path) for path in os.environ.get("PYTHONPATH", "").split(os.pathsep) if path]
     before, paths = set(sys.modules), sys.path[:]

@@ -26,16 +26,16 @@ if TYPE_CHECKING:
     from coflux._context import Context
 
 # By how much a process may grow after its first call, in any case: it ends when it has doubled its size and grown by more than that.
-GROWTH = 256 << 20
+MAX_GROWTH = 256 << 20
 
 # How many temporary files the calls of a process may leave, and how many bytes these may have: they are removed when the process ends.
-FILES, BYTES = 200, 256 << 20
+MAX_TEMP_FILES, MAX_TEMP_BYTES = 200, 256 << 20
 
 # After how many calls its size is looked at again, which costs as much as a small call.
-LOOK_EVERY = 16
+MEMORY_CHECK_EVERY = 16
 
 # For how many seconds threads that are about to end are waited for.
-PATIENCE = 0.01
+THREAD_EXIT_TIMEOUT = 0.01
 
 # The global generators of random numbers, with what reads and sets their state.
 _GENERATORS = {"random": ("getstate", "setstate"), "numpy.random": ("get_state", "set_state")}
@@ -47,9 +47,9 @@ _handler: Callable[[int], Any] = getattr(signal, "_signal").getsignal
 
 
 class Process:
-    def __init__(self, home: str, temporary: str | None, tells: bool) -> None:
+    def __init__(self, home: str, temporary: str | None, verbose: bool) -> None:
         self.home = home  # where its modules were imported
-        self._tells = tells  # the log says why it ends
+        self._verbose = verbose  # the log says why it ends
         self._threads = _thread._count()  # that the modules have started
         self._temporary = temporary  # the directory for its temporary files
         self._changed = 0  # when that had last changed when it was looked at
@@ -59,47 +59,47 @@ class Process:
         self._seeded = {name: getattr(sys.modules[name], _GENERATORS[name][0])() for name in _fork_safety.seeded()}
         self._waited_for = _waited_for()
         self._calls = 0
-        self._most = 0  # bytes of memory that it may have used when a call ends
+        self._max_rss = 0  # bytes of memory that it may have used when a call ends
 
     def run(self, call: Callable[..., Any], *args: Any) -> Any:
         return copy_context().run(call, *args)
 
-    def freed(self, context: Context) -> dict[str, object]:
+    def reuse_reply(self, context: Context) -> dict[str, object]:
         """What the last message of a call says if another one may follow. Otherwise the log says why not."""
         if context.has_failed:
             return {}
-        left = self._left(context)
-        if left:
-            if self._tells:
-                context.log(2, f"the next call begins in a new process, because {left}", {})
+        reason = self._blocker(context)
+        if reason:
+            if self._verbose:
+                context.log(2, f"the next call begins in a new process, because {reason}", {})
             return {}
         waited_for, self._waited_for = self._waited_for, _waited_for()
         return {"again": True, "started": waited_for != self._waited_for}  # what ended may have left processes of its own
 
-    def _left(self, context: Context) -> str:
-        end = time.monotonic() + PATIENCE
+    def _blocker(self, context: Context) -> str:
+        end = time.monotonic() + THREAD_EXIT_TIMEOUT
         while _thread._count() > self._threads and time.monotonic() < end:
-            time.sleep(PATIENCE / 20)
+            time.sleep(THREAD_EXIT_TIMEOUT / 20)
         if _thread._count() > self._threads:
             threading = sys.modules.get("threading")
             names = [thread.name for thread in threading.enumerate() if thread is not threading.main_thread()] if threading else []
             return f"this one has left threads ({', '.join(names)})" if names else "this one has left threads"
-        if not context.channel.is_quiet():
+        if not context.channel.is_idle():
             return "this one has used streams, or has not waited for what it asked for"
         if _has_children():
             return "this one has left processes"
-        if self._has_littered():
+        if self._has_too_many_temp_files():
             return "this process has left many temporary files"
         self._calls += 1
-        if self._calls % LOOK_EVERY == 1:
+        if self._calls % MEMORY_CHECK_EVERY == 1:
             size = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss << 10
-            if not self._most:
-                self._most = size + _growth(size)
-            if size > self._most:
+            if not self._max_rss:
+                self._max_rss = size + _growth(size)
+            if size > self._max_rss:
                 return f"this process has grown to {size >> 20} MiB"
         return ""
 
-    def _has_littered(self) -> bool:
+    def _has_too_many_temp_files(self) -> bool:
         if not self._temporary:
             return False
         try:
@@ -108,7 +108,7 @@ class Process:
                 return False
             self._changed = changed
             paths = [os.path.join(folder, name) for folder, _, names in os.walk(self._temporary) for name in names]
-            return len(paths) > FILES or sum(os.lstat(path).st_size for path in paths) > BYTES
+            return len(paths) > MAX_TEMP_FILES or sum(os.lstat(path).st_size for path in paths) > MAX_TEMP_BYTES
         except OSError:  # the call has removed the directory
             return True
 
@@ -152,6 +152,6 @@ def _has_children() -> bool:
 
 def _growth(size: int) -> int:
     """By how much a process of that size may grow: less if it would soon meet its limit of memory."""
-    most = max(size, GROWTH)
+    allowed = max(size, MAX_GROWTH)
     limit = resource.getrlimit(resource.RLIMIT_DATA)[0]
-    return most if limit == resource.RLIM_INFINITY else min(most, max(limit - size, 0) // 2)
+    return allowed if limit == resource.RLIM_INFINITY else min(allowed, max(limit - size, 0) // 2)

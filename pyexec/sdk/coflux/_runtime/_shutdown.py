@@ -20,29 +20,29 @@ if TYPE_CHECKING:
     from coflux._target import Target
 
 # Seconds that each process has. After an error it has no more, because the next attempt waits until the process is gone.
-LEAST = 5.0
+MIN_LINGER = 5.0
 
 
 def linger(params: dict[str, Any], began: float, target: Target[..., Any], value: object) -> float:
     """For how many seconds threads and exit handlers may go on after the function has returned the value."""
     if "recurrent" in target.options.flags and value is None:
-        return LEAST  # the function is called again when the process is gone
+        return MIN_LINGER  # the function is called again when the process is gone
     seconds: float = params.get("linger_ms", 0) / 1000 if target.linger is None else target.linger
     if params.get("timeout_ms"):
         seconds = min(seconds, began + params["timeout_ms"] / 1000 - time.monotonic())
-    return max(LEAST, seconds)
+    return max(MIN_LINGER, seconds)
 
 
-def leave(context: Context | None = None) -> None:
+def exit_process(context: Context | None = None) -> None:
     """Ends the process as the interpreter does, without the time it takes to tear every module down.
 
     With a context, threads that still work when its time is over are named in its log.
     """
     streams = sys.modules.get("coflux._streams")
     if streams is not None:
-        working = streams.drain(LEAST)
+        working = streams.drain(MIN_LINGER)
         if working and context is not None:
-            text = f"the generator of the stream {', '.join(working)} was ended, as it still worked {LEAST:.0f} s after the end of its stream"
+            text = f"the generator of the stream {', '.join(working)} was ended, as it still worked {MIN_LINGER:.0f} s after the end of its stream"
             _output.mark([context.message(4, text, {})])
         if working:
             flush()
@@ -51,7 +51,7 @@ def leave(context: Context | None = None) -> None:
     if threading is not None and (_thread._count() or threading._threading_atexits):  # else there is nothing to wait for
         if context is not None and _thread._count():
             try:
-                _thread.start_new_thread(_cut, (context,))
+                _thread.start_new_thread(_enforce_linger, (context,))
             except RuntimeError:
                 pass  # there can be no more threads; the engine ends the process a little later
         threading._shutdown()
@@ -60,7 +60,7 @@ def leave(context: Context | None = None) -> None:
     os._exit(0)
 
 
-def _cut(context: Context) -> None:
+def _enforce_linger(context: Context) -> None:
     time.sleep(context.linger)
     threading = sys.modules["threading"]
     names = [thread.name for thread in threading.enumerate() if not thread.daemon and thread is not threading.main_thread()]

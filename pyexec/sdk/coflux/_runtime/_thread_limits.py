@@ -25,7 +25,7 @@ _FUNCTIONS = [("omp_get_max_threads", "omp_set_num_threads"), ("MKL_Get_Max_Thre
 ]
 
 
-def bound(processors: float) -> None:
+def apply(processors: float) -> None:
     """Changes nothing for the libraries whose variable is set."""
     threads = max(1, -int(-processors // 1))
     for variable in _OTHERS:

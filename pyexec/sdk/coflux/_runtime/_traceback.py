@@ -30,7 +30,7 @@ def text(exc: BaseException) -> str:
 
 def _lines(exc: BaseException, seen: set[int]) -> list[str]:
     seen.add(id(exc))
-    remote = _failures.behind(exc)
+    remote = _failures.remote_traceback(exc)
     lines: list[str] = []
     if remote is None:
         if exc.__cause__ is not None and id(exc.__cause__) not in seen:

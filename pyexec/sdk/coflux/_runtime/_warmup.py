@@ -20,7 +20,7 @@ def nothing() -> None:
     pass
 
 
-def rehearse() -> None:
+def run() -> None:
     """Leaves no trace but the memory of it. sys.stdout and sys.stderr are those of executors, without a context."""
     to_read, to_write = os.pipe(), os.pipe()
     try:

@@ -17,38 +17,38 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-_PLACES: tuple[Any, ...] = (io, builtins)
+_PATCHED_MODULES: tuple[Any, ...] = (io, builtins)
 
 
-class Drafts:
+class WriteGuard:
     """Takes the place of open() until the end."""
 
     def __init__(self) -> None:
         self._open: Any = io.open
         self.__wrapped__, self.__name__, self.__qualname__, self.__module__ = io.open, "open", "open", "io"  # for those who look closer
-        self._over = False
+        self._ended = False
         self.written: dict[int, str] = {}  # the paths of the files that are open, by the id of the draft
-        for module in _PLACES:
+        for module in _PATCHED_MODULES:
             module.open = self
 
     def end(self) -> None:
-        self._over = True
-        for module in _PLACES:
+        self._ended = True
+        for module in _PATCHED_MODULES:
             if module.open is self:
                 module.open = self._open
 
     def __call__(self, file: Any, mode: str = "r", *args: Any, **kwargs: Any) -> Any:
         kind = "".join(sorted(mode)).replace("t", "")
         text = kind in ("w", "+w")
-        if self._over or isinstance(file, int) or not text and (kind not in ("bw", "+bw") or len(args) > 1) or not _has_content(file):
+        if self._ended or isinstance(file, int) or not text and (kind not in ("bw", "+bw") or len(args) > 1) or not _has_content(file):
             return self._open(file, mode, *args, **kwargs)
         if kwargs.keys() - ({"buffering", "encoding", "errors", "newline"} if text else {"buffering"}):
             return self._open(file, mode, *args, **kwargs)
-        return self._draft(file, mode, *args, **kwargs)
+        return self._open_shadow(file, mode, *args, **kwargs)
 
-    def _draft(self, file: Any, mode: str, buffering: int = -1, encoding: Any = None, errors: Any = None, newline: Any = None, *_: Any) -> Any:
+    def _open_shadow(self, file: Any, mode: str, buffering: int = -1, encoding: Any = None, errors: Any = None, newline: Any = None, *_: Any) -> Any:
         os.close(os.open(file, os.O_WRONLY))  # it raises what the user's call would
-        raw = _Draft(self, file)
+        raw = _ShadowFile(self, file)
         if buffering == 0 and "b" in mode:
             return raw
         buffer = io.BufferedRandom(raw) if "+" in mode else io.BufferedWriter(raw)
@@ -59,33 +59,33 @@ class Drafts:
     def __reduce__(self) -> tuple[Any, ...]:
         return _present, ()
 
-    def finish(self, draft: _Draft) -> None:
-        if self._over or id(draft) not in self.written or draft.is_mapped():
+    def finish(self, shadow: _ShadowFile) -> None:
+        if self._ended or id(shadow) not in self.written or shadow.is_mapped():
             return
-        path = self.written.pop(id(draft))
+        path = self.written.pop(id(shadow))
         with io.FileIO(path, "w") as out:
             done = 0
-            while data := os.pread(draft.fileno(), 1 << 20, done):
+            while data := os.pread(shadow.fileno(), 1 << 20, done):
                 done += out.write(data)
 
 
-class _Draft(io.FileIO):
-    def __init__(self, drafts: Drafts, file: Any) -> None:
-        self._place = os.path.join(os.environ.get("TMPDIR") or "/tmp", f"coflux-draft-{os.getpid()}-{id(self)}")
-        super().__init__(os.open(self._place, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600), "r+")
-        os.unlink(self._place)
+class _ShadowFile(io.FileIO):
+    def __init__(self, guard: WriteGuard, file: Any) -> None:
+        self._shadow_path = os.path.join(os.environ.get("TMPDIR") or "/tmp", f"coflux-draft-{os.getpid()}-{id(self)}")
+        super().__init__(os.open(self._shadow_path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600), "r+")
+        os.unlink(self._shadow_path)
         self.name = file
-        self._drafts = drafts
-        drafts.written[id(self)] = os.path.abspath(os.fsdecode(file))
+        self._guard = guard
+        guard.written[id(self)] = os.path.abspath(os.fsdecode(file))
 
     def is_mapped(self) -> bool:
         """Whether the file is in use without being open, as that of numpy.memmap."""
         with io.FileIO("/proc/self/maps") as file:
-            return os.fsencode(self._place) in file.readall()
+            return os.fsencode(self._shadow_path) in file.readall()
 
     def close(self) -> None:
         if not self.closed:
-            self._drafts.finish(self)
+            self._guard.finish(self)
         super().close()
 
 

@@ -7,7 +7,7 @@ import sys
 from coflux import _json
 from coflux._parameters import DEFAULT
 from coflux._serialization._encoder import Encoder
-from coflux._wire import is_exact, moment, plain, write_file
+from coflux._wire import is_exact, parse_temporal, plain, write_file
 
 TYPE_CHECKING = False
 
@@ -33,8 +33,8 @@ def serialize(
     canonical adds the key of _canonical where the ordinary one is unstable or has one of the paths.
     """
     files = sys.modules.get("coflux._files")
-    if files is not None and not shown and files.keeper.get() is None:
-        with files.passing():
+    if files is not None and not shown and files.uploader.get() is None:
+        with files.uploading():
             return serialize(value, directory, source=source, keyed=keyed, canonical=canonical, paths=paths)
     encoder = Encoder(value, directory, source, keyed, shown)
     try:
@@ -47,12 +47,12 @@ def serialize(
         from coflux._serialization import _fragments
 
         _fragments.add_exact(wire, value, encoder)
-    if keyed and (encoder.classes or encoder.reordered or encoder.alike or encoder.notes or encoder.shared):
+    if keyed and (encoder.classes or encoder.reordered or encoder.key_bytes or encoder.notes or encoder.shared):
         wire["key"] = encoder.key(encoded)
-    if canonical and (encoder.unstable() or paths is not None and paths.occur_in(encoder.alike or text)):
+    if canonical and (encoder.unstable() or paths is not None and paths.occur_in(encoder.key_bytes or text)):
         from coflux._serialization import _canonical
 
-        if found := _canonical.key(value, () if encoder.alike else encoder.referred, paths):
+        if found := _canonical.key(value, () if encoder.key_bytes else encoder.referred, paths):
             wire["canonical"], wire["local"] = found
     if encoder.notes:  # which are no part of the key
         for reference, notes in encoder.notes:
@@ -136,10 +136,10 @@ def _ref(value: dict[str, Any], references: References) -> Any:
     raise TypeError(f"a reference of kind {kind} is not known to this version of the package")
 
 
-def _moment(value: dict[str, Any], references: References) -> Any:
+def _temporal(value: dict[str, Any], references: References) -> Any:
     import datetime
 
-    found = moment(value["value"], getattr(datetime, value["type"]))
+    found = parse_temporal(value["value"], getattr(datetime, value["type"]))
     if value.get("zone"):
         import zoneinfo
 
@@ -180,9 +180,9 @@ _DECODERS: dict[str, Callable[[dict[str, Any], References], Any]] = {
     "dict": _dict,
     "set": _set,
     "tuple": lambda value, references: tuple(decode(item, references) for item in value["items"]),
-    "datetime": _moment,
-    "date": _moment,
-    "time": _moment,
+    "datetime": _temporal,
+    "date": _temporal,
+    "time": _temporal,
     "duration": _duration,
     "decimal": _decimal,
     "uuid": _uuid,

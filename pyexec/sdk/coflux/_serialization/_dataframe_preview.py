@@ -8,24 +8,24 @@ from typing import Any
 from coflux import _json
 
 # How much of a table is shown: it travels with the value through the tables of the mesh.
-ROWS, COLUMNS, CELL, BYTES = 20, 20, 60, 4096
+MAX_ROWS, MAX_COLUMNS, MAX_CELL_LENGTH, MAX_BYTES = 20, 20, 60, 4096
 
 
-def shown(value: Any) -> dict[str, object] | None:
+def preview(value: Any) -> dict[str, object] | None:
     """The first rows of a DataFrame or Series of pandas, a DataFrame of polars or a table of pyarrow. None for anything else."""
     for module, read in (("pandas", _pandas), ("polars", _polars), ("pyarrow", _arrow)):
         if type(value).__module__.partition(".")[0] == module and module in sys.modules:
             try:
                 head = read(value, sys.modules[module])
-                return head and _cut(len(value), *head)
+                return head and _truncate(len(value), *head)
             except Exception:  # of whatever a table may hold: then there is nothing to show
                 return None
     return None
 
 
-def _cut(total: int, names: list[object], width: int, rows: list[Any]) -> dict[str, object]:
+def _truncate(total: int, names: list[object], width: int, rows: list[Any]) -> dict[str, object]:
     columns, cut = [_cell(name) for name in names], []
-    left = BYTES - len(_json.dumps(columns))
+    left = MAX_BYTES - len(_json.dumps(columns))
     for row in rows:
         cells = [_cell(cell) for cell in row]
         left -= len(_json.dumps(cells))
@@ -40,9 +40,9 @@ def _pandas(value: Any, pandas: Any) -> tuple[list[object], int, list[Any]] | No
         value = value.to_frame("" if value.name is None else value.name)
     if not isinstance(value, pandas.DataFrame):
         return None
-    head = value.head(ROWS)
-    if len(value.columns) > COLUMNS:
-        head = head.iloc[:, :COLUMNS]
+    head = value.head(MAX_ROWS)
+    if len(value.columns) > MAX_COLUMNS:
+        head = head.iloc[:, :MAX_COLUMNS]
     names, rows, index = list(head.columns), list(head.itertuples(index=False, name=None)), head.index
     if isinstance(index, pandas.RangeIndex):
         return names, len(value.columns), rows
@@ -53,13 +53,13 @@ def _pandas(value: Any, pandas: Any) -> tuple[list[object], int, list[Any]] | No
 def _polars(value: Any, polars: Any) -> tuple[list[object], int, list[Any]] | None:
     if not isinstance(value, polars.DataFrame):
         return None
-    return value.columns[:COLUMNS], len(value.columns), value[:ROWS, :COLUMNS].rows()
+    return value.columns[:MAX_COLUMNS], len(value.columns), value[:MAX_ROWS, :MAX_COLUMNS].rows()
 
 
 def _arrow(value: Any, pyarrow: Any) -> tuple[list[object], int, list[Any]] | None:
     if not isinstance(value, pyarrow.Table):
         return None
-    head = value.slice(0, ROWS).select(range(min(COLUMNS, value.num_columns)))
+    head = value.slice(0, MAX_ROWS).select(range(min(MAX_COLUMNS, value.num_columns)))
     return head.column_names, value.num_columns, list(zip(*(column.to_pylist() for column in head.columns)))
 
 
@@ -72,4 +72,4 @@ def _cell(value: Any) -> Any:
     if type(value) is bool or type(value) is int and abs(value) < 1 << 53 or type(value) is float and abs(value) != float("inf"):
         return value
     text = str(value)
-    return text if len(text) <= CELL else f"{text[: CELL - 1]}…"
+    return text if len(text) <= MAX_CELL_LENGTH else f"{text[: MAX_CELL_LENGTH - 1]}…"

@@ -17,22 +17,22 @@ if TYPE_CHECKING:
     References: TypeAlias = list[list[Any]]
 
 # A value with more fragments than MANY that are smaller than SMALL bytes is pickled as a whole.
-MANY, SMALL = 32, 4096
+MAX_SMALL_FRAGMENTS, SMALL_FRAGMENT_BYTES = 32, 4096
 
 # A value with more items than this is pickled as a whole, which takes a tenth of the time.
-ITEMS = 250_000
+MAX_ITEMS = 250_000
 
 # Of a value that was pickled: up to this size its text is sent as well, if that has at most so many characters.
-PRINTED, CHARACTERS = 512, 100
+MAX_REPR_BYTES, MAX_REPR_LENGTH = 512, 100
 
 # The packages with tables of which people see the beginning (_dataframe_preview).
-TABLES = ("pandas", "polars", "pyarrow")
+DATAFRAME_PACKAGES = ("pandas", "polars", "pyarrow")
 
 # Up to this size, the JSON of a model is sent for people to read.
-SHOWN = 16384
+MAX_DISPLAY_SIZE = 16384
 
 
-class Large(Exception):
+class PickleWhole(Exception):
     """Says that a value has to be pickled as a whole."""
 
 
@@ -55,12 +55,12 @@ class Encoder:
         self.notes: list[tuple[dict[str, object], dict[str, object]]] = []  # references, and what is said of them beside the key
         self.shared = False  # a list, dict or set is in the value more than once
         self.frozen = False  # the value has a frozenset, whose repr cannot be used to sort it
-        self._met: set[int] = set()  # the ids of those that were encoded
+        self._seen: set[int] = set()  # the ids of those that were encoded
         self._keyed = keyed
         self._shown = shown
         self.small = 0  # how many fragments are
         self.items = 0  # of all lists, dicts and so on
-        self.alike = b""  # of a value that is pickled as a whole: the same for equal values
+        self.key_bytes = b""  # of a value that is pickled as a whole: the same for equal values
         self._plain = False  # alike is the same in every process
         self._not_finite: dict[str, dict[str, object]] = {}
         self._within: set[int] = set()  # the dataclasses whose fields are being encoded, by id
@@ -78,30 +78,30 @@ class Encoder:
         if known:
             return known
         readable = value if self._keyed else _readable(value)  # keys are made of the object itself
-        return self._reference(value) if readable is value else self._instead(value, readable)
+        return self._reference(value) if readable is value else self._encode_display(value, readable)
 
-    def _instead(self, value: object, readable: object) -> object:
+    def _encode_display(self, value: object, readable: object) -> object:
         """The JSON of what people read instead of an object."""
         if id(value) in self._within:
-            raise Large  # it contains itself
+            raise PickleWhole  # it contains itself
         self._grow(4)
         self.inexact(value)
         self._within.add(id(value))
         try:
             encoded = self.encode(readable)
         except Exception:  # Large, nested too deeply, or a part that fails: pickling may succeed all the same
-            raise Large from None
+            raise PickleWhole from None
         self._within.discard(id(value))
         return encoded
 
     def encode_top(self) -> object:
         try:
             return self.encode(self.top)
-        except Large:
+        except PickleWhole:
             pass
-        return self.as_one()
+        return self.pickle_whole()
 
-    def as_one(self) -> object:
+    def pickle_whole(self) -> object:
         """The whole value as one fragment; the handles and assets in it are references too, so that the engine knows them."""
         for reference in self.references:
             if reference[0] == "fragment":
@@ -119,23 +119,23 @@ class Encoder:
         format, path, metadata = _fragments.pickled(value, directory, self._named)
         if not self._keyed or self._shown:
             return format, path, metadata
-        self.alike, self._plain = _fragments.alike(value)
+        self.key_bytes, self._plain = _fragments.key_bytes(value)
         return "exact", path, metadata  # which is no part of the key
 
     def _named(self, value: Any) -> Any:
         """Pickles a handle or an asset, and refers to it."""
-        self.references.append(self._made(value))
+        self.references.append(self._make_reference(value))
         return value.__reduce_ex__(4)
 
     def _grow(self, items: int) -> None:
         self.items += items
-        if self.items > ITEMS and not self._shown:
-            raise Large
+        if self.items > MAX_ITEMS and not self._shown:
+            raise PickleWhole
 
     def key(self, encoded: object) -> str:
         """The hash of the JSON with all dicts sorted, and of what the JSON leaves out."""
-        if self.alike:
-            return sha256(self.alike)
+        if self.key_bytes:
+            return sha256(self.key_bytes)
         for wrapper, items in self.reordered:
             wrapper["items"], items[:] = items[:], wrapper["items"]  # type: ignore[call-overload]
         text = _json.dumps(encoded)
@@ -145,7 +145,7 @@ class Encoder:
 
     def unstable(self) -> bool:
         """Whether an equal value may have another key, so that a canonical key is worth its cost."""
-        if self.alike:
+        if self.key_bytes:
             return not self._plain
         pickled = any(reference[0] == "fragment" and reference[1] != "bytes" for reference in self.references)
         return pickled or self.frozen or bool(self.classes)
@@ -157,25 +157,25 @@ class Encoder:
             return
         from coflux._serialization import _fragments
 
-        self.classes.append(_fragments.beside_json(value))
+        self.classes.append(_fragments.subclass_state(value))
 
-    def _meet(self, value: object) -> None:
-        if id(value) in self._met:
+    def _track_sharing(self, value: object) -> None:
+        if id(value) in self._seen:
             self.shared = True
-        self._met.add(id(value))
+        self._seen.add(id(value))
 
-    def _text(self, value: str) -> str:
+    def _str(self, value: str) -> str:
         return str.__str__(value)
 
-    def _whole(self, value: int) -> int:
+    def _int(self, value: int) -> int:
         return int(value)
 
     def _float(self, value: float) -> object:
-        return float(value) if value - value == 0 else self._no_number(float(value))
+        return float(value) if value - value == 0 else self._non_finite(float(value))
 
     def _list(self, value: list[Any]) -> list[object]:
         self._grow(len(value))
-        self._meet(value)
+        self._track_sharing(value)
         return [self.encode(item) for item in value]
 
     def _tuple(self, value: tuple[Any, ...]) -> dict[str, object]:
@@ -184,7 +184,7 @@ class Encoder:
 
     def _set(self, value: set[Any]) -> dict[str, object]:
         self._grow(len(value))
-        self._meet(value)
+        self._track_sharing(value)
         return {"type": "set", "items": [self.encode(item) for item in ordered(value)]}
 
     def _frozenset(self, value: frozenset[Any]) -> dict[str, object]:
@@ -194,7 +194,7 @@ class Encoder:
 
     def _dict(self, value: dict[Any, Any]) -> dict[str, object]:
         self._grow(2 * len(value))
-        self._meet(value)
+        self._track_sharing(value)
         wrapper: dict[str, object] = {"type": "dict", "items": []}
         if not self._keyed or "collections" in sys.modules and isinstance(value, sys.modules["collections"].OrderedDict):
             wrapper["items"] = [self.encode(part) for pair in value.items() for part in pair]
@@ -215,7 +215,7 @@ class Encoder:
             datetime = sys.modules["datetime"]
             for name in ("datetime", "date", "time"):
                 if isinstance(value, getattr(datetime, name)):
-                    return None if value != value else self._moment(name, getattr(datetime, name), value)  # NaT of pandas
+                    return None if value != value else self._temporal(name, getattr(datetime, name), value)  # NaT of pandas
             if isinstance(value, datetime.timedelta):
                 seconds = value.total_seconds()
                 largest = abs(value.days) >= 999999999  # of which the seconds may be rounded up to too many
@@ -230,9 +230,9 @@ class Encoder:
         if "coflux._streams" in sys.modules and isinstance(value, sys.modules["coflux._streams"].Stream):
             return value._wire()  # type: ignore[no-any-return]
         if "coflux._files" in sys.modules and isinstance(value, sys.modules["coflux._files"].File) and not self._shown:
-            asset = sys.modules["coflux._files"].kept(value)
+            asset = sys.modules["coflux._files"].to_asset(value)
             self.referred[id(value)] = len(self.references), value
-            wrapper = {**self._refer(self._made(asset)), "file": True}
+            wrapper = {**self._refer(self._make_reference(asset)), "file": True}
             if value._origin:
                 self.notes.append((wrapper, {"origin": value._origin}))
             return wrapper
@@ -248,13 +248,13 @@ class Encoder:
             text = value.model_dump_json(warnings=False)
         except Exception:  # version 1 of pydantic, or a field that JSON cannot hold
             return None
-        shown = _json.loads(text.encode()) if len(text) <= SHOWN or self._keyed else None
+        shown = _json.loads(text.encode()) if len(text) <= MAX_DISPLAY_SIZE or self._keyed else None
         if not shown:
             return None
         self.inexact(value)
         return self.encode(shown)
 
-    def _moment(self, name: str, kind: Any, value: Any) -> dict[str, object]:
+    def _temporal(self, name: str, kind: Any, value: Any) -> dict[str, object]:
         wrapper: dict[str, object] = {"type": name, "value": value.isoformat()}
         zone: Any = getattr(value, "tzinfo", None)
         if getattr(value, "fold", 0):
@@ -265,7 +265,7 @@ class Encoder:
             self.inexact(value)
         return wrapper
 
-    def _no_number(self, value: float) -> dict[str, object]:
+    def _non_finite(self, value: float) -> dict[str, object]:
         """NaN and the infinities, which JSON does not have; of each one fragment is enough."""
         name = repr(value)
         if name not in self._not_finite:
@@ -275,15 +275,15 @@ class Encoder:
         return self._not_finite[name]
 
     def _reference(self, value: Any, pickled: Callable[[Any, str], tuple[str, str, dict[str, str]]] | None = None) -> object:
-        if id(value) in self.referred and self._is_itself(value):
-            raise Large
+        if id(value) in self.referred and self._has_identity(value):
+            raise PickleWhole
         try:
-            reference = self._made(value) if pickled is None else self._fragment(*pickled(value, self.directory))
+            reference = self._make_reference(value) if pickled is None else self._fragment(*pickled(value, self.directory))
         except Unpicklable as exc:
             if self._shown:
                 return repr(value)
             if self._within:
-                raise Large from None  # the object around it may leave that out when it is pickled
+                raise PickleWhole from None  # the object around it may leave that out when it is pickled
             raise TypeError(f"{self.source or 'this is'} {'' if value is self.top else 'a value with '}{exc}") from None
         self.referred[id(value)] = len(self.references), value
         wrapper = self._refer(reference)
@@ -295,26 +295,26 @@ class Encoder:
         from coflux._serialization import _package_versions
 
         notes: dict[str, object] = {}
-        if size <= PRINTED and (text := printed(value)):
+        if size <= MAX_REPR_BYTES and (text := short_repr(value)):
             notes["text"] = text
-        if not self._keyed and type(value).__module__.partition(".")[0] in TABLES:
+        if not self._keyed and type(value).__module__.partition(".")[0] in DATAFRAME_PACKAGES:
             from coflux._serialization import _dataframe_preview
 
-            if table := _dataframe_preview.shown(value):
+            if table := _dataframe_preview.preview(value):
                 notes["table"] = table
-        if not self._shown and (made := _package_versions.made(value)):
+        if not self._shown and (made := _package_versions.provenance(value)):
             notes["made"] = made
         if notes:
             self.notes.append((wrapper, notes))
 
-    def _is_itself(self, value: Any) -> bool:
+    def _has_identity(self, value: Any) -> bool:
         """Whether the object equals no other, so that it has to stay one object where a value has it twice."""
         kind: Any = type(value)
         if self._shown or kind.__eq__ is not object.__eq__ or isinstance(value, (type, type(write_file))):
             return False
         return not ("enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum))
 
-    def _made(self, value: Any) -> list[Any]:
+    def _make_reference(self, value: Any) -> list[Any]:
         """The reference to a value that has no JSON of its own."""
         from coflux._handles import Execution, Input
 
@@ -335,13 +335,13 @@ class Encoder:
 
     def _refer(self, reference: list[Any]) -> dict[str, object]:
         self.references.append(reference)
-        if self.small > MANY:
-            raise Large
+        if self.small > MAX_SMALL_FRAGMENTS:
+            raise PickleWhole
         return {"type": "ref", "index": len(self.references) - 1}
 
     def _fragment(self, format: str, path: str, metadata: dict[str, str]) -> list[Any]:
         size = os.path.getsize(path)
-        self.small += size < SMALL
+        self.small += size < SMALL_FRAGMENT_BYTES
         return ["fragment", format, path, size, metadata]
 
 
@@ -351,39 +351,39 @@ _CONTAINERS: tuple[tuple[type, Callable[[Encoder, Any], object]], ...] = (
     (list, Encoder._list),
     (dict, Encoder._dict),
     (tuple, Encoder._tuple),
-    (str, Encoder._text),
-    (int, Encoder._whole),
+    (str, Encoder._str),
+    (int, Encoder._int),
     (set, Encoder._set),
     (frozenset, Encoder._frozenset),
 )
 
 
-def printed(value: Any) -> str:
+def short_repr(value: Any) -> str:
     """How Python prints a small value of its own library, an enum or a dataclass; "" for others, which may take long or tell too much."""
     kind: Any = type(value)
     if "enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum) and value.name:
         return f"{kind.__name__}.{value.name}"
     if "pathlib" in sys.modules and isinstance(value, sys.modules["pathlib"].PurePath):
-        return str(value) if len(str(value)) <= 2 * CHARACTERS else ""
+        return str(value) if len(str(value)) <= 2 * MAX_REPR_LENGTH else ""
     if kind.__module__.partition(".")[0] not in sys.stdlib_module_names and not hasattr(kind, "__dataclass_fields__"):
         return ""
     try:
         text = repr(value)
     except Exception:
         return ""
-    return "" if len(text) > CHARACTERS or "\n" in text or " at 0x" in text else text
+    return "" if len(text) > MAX_REPR_LENGTH or "\n" in text or " at 0x" in text else text
 
 
-def called(name: str, arguments: Iterable[Any]) -> str:
+def format_call(name: str, arguments: Iterable[Any]) -> str:
     """A call as people read it: read("b.csv")."""
     texts = []
     for value in arguments:
         if type(value) is str:
-            text = _json.dumps(value[:CHARACTERS]).decode()
+            text = _json.dumps(value[:MAX_REPR_LENGTH]).decode()
         elif value is None or type(value) in (int, float, bool):
             text = repr(value)
         else:
-            text = printed(value) if sys.getsizeof(value) <= PRINTED else ""
+            text = short_repr(value) if sys.getsizeof(value) <= MAX_REPR_BYTES else ""
         texts.append(text or "…")
     return f"{name}({', '.join(texts)})"
 
@@ -409,5 +409,5 @@ def _readable(value: Any) -> object:
         shown = {field.name: getattr(value, field.name, None) for field in sys.modules["dataclasses"].fields(value) if field.repr}
     except Exception:  # for example, SQLAlchemy loads some fields when they are read, which needs a session
         return value
-    large = any(isinstance(part, (str, list, dict, tuple, set, frozenset)) and len(part) > SHOWN for part in shown.values())
+    large = any(isinstance(part, (str, list, dict, tuple, set, frozenset)) and len(part) > MAX_DISPLAY_SIZE for part in shown.values())
     return value if large else shown

@@ -27,7 +27,7 @@ EXACT_LIMIT = 2048
 _PLAIN = frozenset((dict, list, tuple, set, bool, bytes))
 
 # What to write instead of things that live in one process.
-_INSTEAD = {
+_ADVICE = {
     "generator": "use list(...), or coflux.stream(...) to hand over each item as soon as it is there",
     "async_generator": "use [item async for item in ...]",
     "coroutine": "await it",
@@ -47,7 +47,7 @@ _INSTEAD = {
 def unpicklable(value: Any, exc: Exception) -> _wire.Unpicklable:
     kind = type(value).__name__
     base = next((base.__name__ for base in (dict, list, tuple) if isinstance(value, base) and type(value) is not base), None)
-    instead = _INSTEAD["type"] if "<locals>" in type(value).__qualname__ else _INSTEAD.get(kind) or f"it cannot be pickled ({exc})" + (f"; use {base}(...)" if base else "")
+    instead = _ADVICE["type"] if "<locals>" in type(value).__qualname__ else _ADVICE.get(kind) or f"it cannot be pickled ({exc})" + (f"; use {base}(...)" if base else "")
     return _wire.Unpicklable(f"{'an' if kind[0] in 'aeiouAEIOU' else 'a'} {kind}, which cannot leave its process: {instead}")
 
 
@@ -95,7 +95,7 @@ def _dumps(value: Any, named: Callable[[Any], Any] | None = None) -> bytes:
     return out.getvalue()
 
 
-class _Alike(Pickler):
+class _KeyPickler(Pickler):
     """Pickles equal values alike: in whatever order their dicts and sets are, and whether equal parts are one object or several."""
 
     def __init__(self, file: io.BytesIO) -> None:
@@ -122,10 +122,10 @@ class _Alike(Pickler):
         return None
 
 
-def alike(value: Any) -> tuple[bytes, bool]:
+def key_bytes(value: Any) -> tuple[bytes, bool]:
     """The same for equal values, to make keys of, and whether that holds in every process."""
     out = io.BytesIO()
-    pickler = _Alike(out)
+    pickler = _KeyPickler(out)
     try:
         pickler.dump(value)
     except ValueError:
@@ -133,7 +133,7 @@ def alike(value: Any) -> tuple[bytes, bool]:
     return out.getvalue(), pickler.plain
 
 
-class _Exact(Pickler):
+class _ExactPickler(Pickler):
     """Pickles a value without what its JSON refers to already."""
 
     referred: dict[int, tuple[int, object]]
@@ -148,7 +148,7 @@ class _Exact(Pickler):
 def add_exact(wire: dict[str, Any], value: Any, encoder: Encoder) -> None:
     """Puts a value of which the JSON does not say all beside that JSON."""
     out = io.BytesIO()
-    pickler = _Exact(out)
+    pickler = _ExactPickler(out)
     pickler.referred = encoder.referred
     try:
         pickler.dump(value)
@@ -162,7 +162,7 @@ def add_exact(wire: dict[str, Any], value: Any, encoder: Encoder) -> None:
     encoder.references.append(["fragment", "exact", path, len(data), {"type": type(value).__name__}])
 
 
-def beside_json(value: Any) -> bytes:
+def subclass_state(value: Any) -> bytes:
     """What the JSON of a built-in type does not say about an object of a subclass, the same for equal objects."""
     kind = type(value)
     name = f"{kind.__module__}.{kind.__qualname__} ".encode()
@@ -171,13 +171,13 @@ def beside_json(value: Any) -> bytes:
         state = vars(value) if type(value).__dictoffset__ else None
     try:
         if _is_model(value):
-            return name + alike(value)[0]
+            return name + key_bytes(value)[0]
         return name + pickle.dumps(state, 4) if state is not None else name
     except Exception as exc:
         raise TypeError(str(unpicklable(value, exc))) from None
 
 
-class _Reader(pickle.Unpickler):
+class _Unpickler(pickle.Unpickler):
     """Reads what any supported version of Python has written."""
 
     resolve: Resolver | None = None
@@ -200,7 +200,7 @@ def decode_exact(value: dict[str, Any], references: list[list[Any]], notes: dict
 
 
 def _load(data: bytes, kind: str = "", resolve: Resolver | None = None) -> Any:
-    reader = _Reader(io.BytesIO(data))
+    reader = _Unpickler(io.BytesIO(data))
     reader.resolve = resolve
     try:
         return reader.load()
@@ -218,7 +218,7 @@ def pickled(value: Any, directory: str, named: Callable[[Any], Any] | None = Non
     return "pickle", _wire.write_file(data, directory, ".pickle"), {"type": type(value).__name__}
 
 
-def copied(value: Any) -> tuple[Any, int]:
+def round_trip(value: Any) -> tuple[Any, int]:
     """The value as another process would get it, and how many bytes it takes on the way."""
     data = _dumps(value)
     return _load(data), len(data)

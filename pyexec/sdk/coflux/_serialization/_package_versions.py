@@ -12,13 +12,13 @@ if TYPE_CHECKING:
     from typing import Any
 
 # Whose values have a shape, which is compared.
-_TABLES = ("numpy", "pandas", "polars", "pyarrow", "scipy")
+_SHAPED_PACKAGES = ("numpy", "pandas", "polars", "pyarrow", "scipy")
 
 # What was read although the versions differ, and whether even their first numbers do.
 _differences: dict[str, bool] = {}
 
 
-def made(value: Any) -> list[object] | None:
+def provenance(value: Any) -> list[object] | None:
     """Package, version, node and shape of a value that is pickled; None if its package has no version."""
     item = value
     for _ in range(10):  # many alike are pickled as a whole, as is a large value that contains itself
@@ -70,5 +70,5 @@ def _version(package: str) -> str:
 
 
 def _shape(value: Any, package: str) -> list[int] | None:
-    shape = getattr(value, "shape", None) if package in _TABLES else None
+    shape = getattr(value, "shape", None) if package in _SHAPED_PACKAGES else None
     return [int(size) for size in shape] if isinstance(shape, tuple) else None

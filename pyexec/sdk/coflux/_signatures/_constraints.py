@@ -15,20 +15,20 @@ _BOUNDS = {"ge": "minimum", "gt": "exclusiveMinimum", "le": "maximum", "lt": "ex
 _LENGTHS = {"string": {"min_length": "minLength", "max_length": "maxLength"}, "array": {"min_length": "minItems", "max_length": "maxItems"}}
 
 
-def keywords(schema: dict[str, Any], notes: Sequence[Any]) -> dict[str, Any]:
+def keywords(schema: dict[str, Any], metadata: Sequence[Any]) -> dict[str, Any]:
     """What the notes add to the schema of a type. Notes that are not known say nothing."""
     types = [each.get("type") for each in schema.get("anyOf", [schema]) if each.get("type") != "null"]
     kind = str(types[0]) if len(types) == 1 else ""
     decimal = kind == str(["number", "string"])
     names = _BOUNDS if decimal or kind in ("integer", "number") else _LENGTHS.get(kind, {})
     found: dict[str, Any] = {}
-    for note in notes:
-        if isinstance(note, str) and not note.startswith("."):
-            found["description"] = note
-        elif isinstance(note, range) and note.step == 1 and kind == "integer":
-            found.update(minimum=note.start, maximum=note.stop - 1)
-        elif type(note).__module__.partition(".")[0] in ("pydantic", "annotated_types"):
-            found.update(_of_library(note, names))
+    for item in metadata:
+        if isinstance(item, str) and not item.startswith("."):
+            found["description"] = item
+        elif isinstance(item, range) and item.step == 1 and kind == "integer":
+            found.update(minimum=item.start, maximum=item.stop - 1)
+        elif type(item).__module__.partition(".")[0] in ("pydantic", "annotated_types"):
+            found.update(_of_library(item, names))
     limits = {keyword: found.pop(keyword) for keyword in names.values() if keyword in found}
     if limits:
         found["limits"] = {**schema.get("limits", {}), **limits, **({"numberInText": True} if decimal else {})}
@@ -48,14 +48,14 @@ def _number(limit: Any) -> float | None:
     return int(number) if number.is_integer() and type(limit) is not float else number
 
 
-def _of_library(note: Any, names: dict[str, str]) -> dict[str, Any]:
+def _of_library(item: Any, names: dict[str, str]) -> dict[str, Any]:
     found: dict[str, Any] = {}
-    for part in (note, *getattr(note, "metadata", ())):
+    for part in (item, *getattr(item, "metadata", ())):
         for name, keyword in names.items():
             if (limit := _number(getattr(part, name, None))) is not None:
                 found[keyword] = limit
-    if isinstance(getattr(note, "description", None), str):
-        found["description"] = note.description
-    if isinstance(getattr(note, "examples", None), list):
-        found["examples"] = [example if isinstance(example, str) else json.dumps(example, default=str).strip('"') for example in note.examples[:3]]
+    if isinstance(getattr(item, "description", None), str):
+        found["description"] = item.description
+    if isinstance(getattr(item, "examples", None), list):
+        found["examples"] = [example if isinstance(example, str) else json.dumps(example, default=str).strip('"') for example in item.examples[:3]]
     return found

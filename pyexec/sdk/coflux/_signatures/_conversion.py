@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from coflux import _wire
-from coflux._parameters import _OTHERS, _REST, DEFAULT, Parameters, unwrapped
+from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, DEFAULT, Parameters, unwrapped
 from coflux._signatures._annotations import _evaluated, _raw
 
 _CONTAINERS: dict[Any, Callable[[Any], Any]] = {
@@ -38,16 +38,16 @@ def convert(function: str, fn: Any, arguments: Sequence[Any], exact: Sequence[bo
         if any(exact[index : index + 1]):
             continue
         annotation: Any = _evaluated(annotations.get(name), fn)
-        if only_files and not sys.modules["coflux._files"].named_in(annotation):
+        if only_files and not sys.modules["coflux._files"].occurs_in(annotation):
             continue
-        if kind == _REST:
+        if kind == _VAR_POSITIONAL:
             annotation = list[annotation]
-        elif kind == _OTHERS:
+        elif kind == _VAR_KEYWORD:
             annotation = dict[str, annotation]
         try:
             converted[index] = _value(converted[index], annotation)
         except Exception as exc:
-            if "coflux._files" in sys.modules and sys.modules["coflux._files"].named_in(annotation):
+            if "coflux._files" in sys.modules and sys.modules["coflux._files"].occurs_in(annotation):
                 raise TypeError(f"the file for '{name}' cannot be used: {exc}") from exc
             shown = annotation.__name__ if isinstance(annotation, type) else annotation
             raise TypeError(f"{function}() was given {arguments[index]!r} for '{name}', which cannot become {shown}: {exc}") from exc
@@ -117,7 +117,7 @@ def _instance(value: Any, kind: type[Any]) -> Any:
             return kind(*(_value(item, files.get(name)) for name, item in zip(kind._fields, value)), *value[len(kind._fields) :])
     if isinstance(value, str):
         if kind in _of("datetime", "datetime", "date", "time"):
-            return _wire.moment(value, kind)
+            return _wire.parse_temporal(value, kind)
         if _is(kind, "pathlib", "PurePath") or kind in (*_of("decimal", "Decimal"), *_of("uuid", "UUID")):
             return kind(value)
     if type(value) in (int, float):

@@ -14,14 +14,14 @@ import types
 import typing
 from typing import Any
 
-from coflux._parameters import _OTHERS, _REST, Parameters, unwrapped
+from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, Parameters, unwrapped
 from coflux._signatures import _constraints
 from coflux._signatures._annotations import _evaluated, _raw
 
 _Schema = dict[str, Any]
 
 # Longer schemas are left out: they would be kept with each version of the workflow.
-_MOST = 4000
+_MAX_SCHEMA_LENGTH = 4000
 
 _NUMBER = r"^\s*[-+]?((\d[\d_]*\.?[\d_]*|\.\d[\d_]*)([eE][-+]?\d+)?|[iI]nf(inity)?|[nN]a[nN])\s*$"
 
@@ -68,13 +68,13 @@ def schemas(fn: Any) -> dict[str, _Schema]:
         if name not in annotations:
             continue
         schema = _schema(_evaluated(annotations[name], fn))
-        if kind == _REST:
+        if kind == _VAR_POSITIONAL:
             schema = {"type": "array", "items": schema}
-        elif kind == _OTHERS:
+        elif kind == _VAR_KEYWORD:
             schema = {"type": "object", "additionalProperties": schema}
         elif schema and parameters.defaults.get(name, ...) is None:
             schema = _any_of([schema, {"type": "null"}])  # `day: date = None` is common
-        if schema and len(json.dumps(schema)) <= _MOST:
+        if schema and len(json.dumps(schema)) <= _MAX_SCHEMA_LENGTH:
             found[name] = schema
     return found
 
@@ -109,21 +109,21 @@ def _schema(annotation: Any) -> _Schema:
     return {}
 
 
-def _annotated(schema: _Schema, notes: tuple[Any, ...]) -> _Schema:
+def _annotated(schema: _Schema, metadata: tuple[Any, ...]) -> _Schema:
     """Models and dataclasses check their own fields, so only the notes of parameters count."""
-    if _within or not schema or [*schema] == ["properties"]:
+    if _in_progress or not schema or [*schema] == ["properties"]:
         return schema
-    if "coflux._files" in sys.modules and (endings := sys.modules["coflux._files"].endings(notes)):
-        schema = _with_endings(schema, endings)
-    return {**schema, **_constraints.keywords(schema, notes)}
+    if "coflux._files" in sys.modules and (endings := sys.modules["coflux._files"].suffixes(metadata)):
+        schema = _with_suffixes(schema, endings)
+    return {**schema, **_constraints.keywords(schema, metadata)}
 
 
-def _with_endings(schema: _Schema, endings: list[str]) -> _Schema:
+def _with_suffixes(schema: _Schema, endings: list[str]) -> _Schema:
     """Endings are those of each file in an alternative, a list, a tuple or a dict."""
     if schema.get("title") == "a file":
         return {**schema, "endings": endings}
-    one: _Schema = {key: _with_endings(schema[key], endings) for key in ("items", "additionalProperties") if schema.get(key)}
-    several: _Schema = {key: [_with_endings(each, endings) for each in schema[key]] for key in ("anyOf", "prefixItems") if key in schema}
+    one: _Schema = {key: _with_suffixes(schema[key], endings) for key in ("items", "additionalProperties") if schema.get(key)}
+    several: _Schema = {key: [_with_suffixes(each, endings) for each in schema[key]] for key in ("anyOf", "prefixItems") if key in schema}
     return {**schema, **one, **several}
 
 
@@ -163,13 +163,13 @@ def _class(kind: type[Any]) -> _Schema:
 def _record(kind: type[Any]) -> _Schema:
     """Of a TypedDict or NamedTuple, only the fields that take files are described."""
     fields = sys.modules["coflux._files"].fields_of(kind)
-    if not fields or kind in _within:
+    if not fields or kind in _in_progress:
         return {}
-    _within.append(kind)
+    _in_progress.append(kind)
     try:
         found = {name: _schema(hint) for name, hint in fields.items()}
     finally:
-        _within.pop()
+        _in_progress.pop()
     named = {"type": "object", "properties": found}
     names = getattr(kind, "_fields", None)
     return named if names is None else {"anyOf": [named, {"type": "array", "prefixItems": [found.get(name, {}) for name in names]}]}
@@ -177,9 +177,9 @@ def _record(kind: type[Any]) -> _Schema:
 
 def _model(kind: Any) -> _Schema:
     """Pydantic checks its models itself. This refuses nothing: it says which numbers are decimal, so that a node keeps their digits."""
-    if kind in _within:
+    if kind in _in_progress:
         return {}
-    _within.append(kind)
+    _in_progress.append(kind)
     found: dict[str, _Schema] = {}
     try:
         for name, field in kind.model_fields.items():
@@ -190,26 +190,26 @@ def _model(kind: Any) -> _Schema:
                 if [*each] in (["title"], ["properties"]):
                     found |= {key: each for key in (name, field.alias, field.validation_alias) if isinstance(key, str)}
     finally:
-        _within.pop()
+        _in_progress.pop()
     return {"properties": found} if found else {}
 
 
 # The classes that are being described: one may contain itself.
-_within: list[type[Any]] = []
+_in_progress: list[type[Any]] = []
 
 
 def _dataclass(kind: type[Any]) -> _Schema:
     """An object with what the constructor takes."""
     init: Any = kind.__init__
-    if kind in _within or type(init) is not types.FunctionType:
+    if kind in _in_progress or type(init) is not types.FunctionType:
         return {"type": "object"}
-    _within.append(kind)
+    _in_progress.append(kind)
     try:
         parameters, found = Parameters(init), schemas(init)
     finally:
-        _within.pop()
+        _in_progress.pop()
     names = [*parameters.kinds][1:]  # without self
-    if _REST in parameters.kinds.values() or _OTHERS in parameters.kinds.values():
+    if _VAR_POSITIONAL in parameters.kinds.values() or _VAR_KEYWORD in parameters.kinds.values():
         return {"type": "object"}  # one of pydantic, or with a constructor of its own
     return {
         "type": "object",
