@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -15,7 +16,9 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/bench"
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/localmesh"
+	"github.com/coflux-mesh/coflux/cmd/internal/version"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -47,23 +50,37 @@ const benchSlots = 8
 
 // benchOptions measure a mesh.
 type benchOptions struct {
-	nodes              int
-	workloads          []string
-	python             string
-	queued             int
-	against            string
-	trace, printModule bool
-	flags              *pflag.FlagSet
+	benchRunner
+	against     string
+	printModule bool
+	flags       *pflag.FlagSet
 }
+
+// benchRunner runs workloads, and collects the results in a report.
+type benchRunner struct {
+	Nodes              int      // to start on this machine
+	Workloads          []string // empty for the default set
+	Python             string
+	Queued             int // runs in the backlog of W6
+	Trace              bool
+	Workspace, Project string // of the nodes that are started
+	Progress           func(string)
+}
+
+// How long local nodes may take to become ready, and to drain when they stop.
+const (
+	benchReady = 60 * time.Second
+	benchDrain = 10 * time.Second
+)
 
 func (o *benchOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
-	f.IntVar(&o.nodes, "nodes", 1, "start `N` nodes on this machine")
-	f.StringSliceVar(&o.workloads, "workload", nil, "run only these, `w1,w2,..`; if not given: all but those with numbers and those of w6")
-	f.IntVar(&o.queued, "queued", 100_000, "for w6: `N` runs that nothing can run")
+	f.IntVar(&o.Nodes, "nodes", 1, "start `N` nodes on this machine")
+	f.StringSliceVar(&o.Workloads, "workload", nil, "run only these, `w1,w2,..`; if not given: all but those with numbers and those of w6")
+	f.IntVar(&o.Queued, "queued", 100_000, "for w6: `N` runs that nothing can run")
 	f.StringVar(&o.against, "against", "", "compare with the version whose programs are in `DIRECTORY`")
-	f.BoolVar(&o.trace, "trace", false, "show where the time of one child call goes, stage by stage")
-	f.StringVar(&o.python, "python", "", "run this `INTERPRETER`")
+	f.BoolVar(&o.Trace, "trace", false, "show where the time of one child call goes, stage by stage")
+	f.StringVar(&o.Python, "python", "", "run this `INTERPRETER`")
 	f.BoolVar(&o.printModule, "print-module", false, "print the Python module of the workloads and do nothing else")
 }
 
@@ -87,15 +104,17 @@ func (o *benchOptions) run(ctx context.Context, a *app, args []string) error {
 		_, err := fmt.Fprint(a.stdout, bench.Source)
 		return err
 	}
-	if o.queued < 1 || o.queued > 1_000_000 {
-		return fmt.Errorf("--queued %d is not possible: give 1 to 1000000", o.queued)
+	if o.Queued < 1 || o.Queued > 1_000_000 {
+		return fmt.Errorf("--queued %d is not possible: give 1 to 1000000", o.Queued)
 	}
-	names, err := bench.Workloads(o.workloads)
+	names, err := bench.Workloads(o.Workloads)
 	if err != nil {
 		return err
 	}
+	o.Workspace, o.Project = a.opts.workspace, a.opts.project
+	o.Progress = func(s string) { fmt.Fprintln(a.stderr, s) }
 	if o.against != "" {
-		if o.flags.Changed("host") || o.trace {
+		if o.flags.Changed("host") || o.Trace {
 			return errors.New("--against starts nodes of both versions here: leave --host and --trace out")
 		}
 		return o.compare(ctx, a)
@@ -105,17 +124,14 @@ func (o *benchOptions) run(ctx context.Context, a *app, args []string) error {
 		return fmt.Errorf("make a directory for the benchmark: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	report := &benchReport{Version: o.version(), Nodes: o.nodes, Slots: benchSlots, names: map[string]bool{}}
-	for _, n := range names {
-		report.names[n] = true
-	}
-	if report.Baseline, err = bench.MeasureBaseline(ctx, o.python, dir, runtime.NumCPU()); err != nil {
+	report, err := o.NewReport(ctx, dir, names)
+	if err != nil {
 		return err
 	}
 	if o.flags.Changed("host") {
 		err = o.remote(ctx, a, names, report)
 	} else {
-		err = o.local(ctx, a, dir, names, report)
+		err = o.local(ctx, dir, names, report)
 	}
 	if err != nil {
 		if ctx.Err() != nil {
@@ -138,6 +154,22 @@ func (o *benchOptions) remote(ctx context.Context, a *app, names []string, repor
 	if err != nil {
 		return err
 	}
+	return o.MeasureRemote(ctx, c, workspace, names, report)
+}
+
+// NewReport starts a report for the named workloads by measuring this machine, using dir for
+// temporary files.
+func (o *benchRunner) NewReport(ctx context.Context, dir string, names []string) (report *benchReport, err error) {
+	report = &benchReport{Version: version.String(), Nodes: o.Nodes, Slots: benchSlots, names: map[string]bool{}}
+	for _, n := range names {
+		report.names[n] = true
+	}
+	report.Baseline, err = bench.MeasureBaseline(ctx, o.Python, dir, runtime.NumCPU())
+	return report, err
+}
+
+// MeasureRemote measures a running mesh.
+func (o *benchRunner) MeasureRemote(ctx context.Context, c *client.Client, workspace string, names []string, report *benchReport) error {
 	doc, err := c.Nodes(ctx)
 	if err != nil {
 		return fmt.Errorf("failed to list nodes: %w", err)
@@ -152,7 +184,7 @@ func (o *benchOptions) remote(ctx context.Context, a *app, names []string, repor
 			clients = append(clients, c.At(n.HTTP))
 		}
 	}
-	b := &bench.Bench{Clients: clients, Workspace: workspace, Queued: o.queued, Progress: o.progress(a)}
+	b := &bench.Bench{Clients: clients, Workspace: workspace, Queued: o.Queued, Progress: o.Progress}
 	if err := b.Check(ctx); err != nil {
 		if errors.Is(err, bench.ErrNoModule) {
 			return clierr.WithHint(err, "'coflux bench --print-module > "+bench.Module+".py' beside the modules of each node, and --repo "+bench.Module)
@@ -163,17 +195,17 @@ func (o *benchOptions) remote(ctx context.Context, a *app, names []string, repor
 }
 
 // local starts nodes, measures and stops them. W6 has a second mesh to compare with.
-func (o *benchOptions) local(ctx context.Context, a *app, dir string, names []string, report *benchReport) (err error) {
+func (o *benchRunner) local(ctx context.Context, dir string, names []string, report *benchReport) (err error) {
 	if err := bench.WriteModule(dir); err != nil {
 		return err
 	}
-	b, stop, err := o.start(ctx, a, dir, report)
+	b, stop, err := o.start(ctx, dir, report)
 	defer func() { err = cmp.Or(err, stop()) }()
 	if err != nil {
 		return err
 	}
 	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "w6") }) {
-		beside, stop, err := o.start(ctx, a, dir, &benchReport{})
+		beside, stop, err := o.start(ctx, dir, &benchReport{})
 		defer func() { _ = stop() }() // an error of it changes nothing that was measured
 		if err != nil {
 			return err
@@ -184,31 +216,31 @@ func (o *benchOptions) local(ctx context.Context, a *app, dir string, names []st
 }
 
 // start starts a mesh to measure; stop is to be called in any case.
-func (o *benchOptions) start(ctx context.Context, a *app, dir string, report *benchReport) (b *bench.Bench, stop func() error, err error) {
-	slots := (benchSlots + o.nodes - 1) / max(o.nodes, 1)
-	report.Slots = slots * o.nodes
+func (o *benchRunner) start(ctx context.Context, dir string, report *benchReport) (b *bench.Bench, stop func() error, err error) {
+	slots := (benchSlots + o.Nodes - 1) / max(o.Nodes, 1)
+	report.Slots = slots * o.Nodes
 	start := time.Now()
 	mesh, err := localmesh.Start(localmesh.Config{
-		Nodes: o.nodes, Repos: []string{bench.Module}, Required: []string{bench.Module}, Path: []string{dir}, Python: o.python, Concurrency: slots,
-		Workspace: a.opts.workspace, Project: a.opts.project, Drain: devDrain, Progress: o.progress(a),
+		Nodes: o.Nodes, Repos: []string{bench.Module}, Required: []string{bench.Module}, Path: []string{dir}, Python: o.Python, Concurrency: slots,
+		Workspace: o.Workspace, Project: o.Project, Drain: benchDrain, Progress: o.Progress,
 	})
 	if err != nil {
 		return nil, func() error { return nil }, err
 	}
 	stop = func() error {
-		stopping, cancel := context.WithTimeout(context.Background(), devDrain+10*time.Second)
+		stopping, cancel := context.WithTimeout(context.Background(), benchDrain+10*time.Second)
 		defer cancel()
 		return mesh.Stop(stopping, false)
 	}
-	if err := mesh.Answering(ctx, readyTimeout); err != nil {
+	if err := mesh.Answering(ctx, benchReady); err != nil {
 		return nil, stop, err
 	}
 	report.StartMS = float64(time.Since(start).Milliseconds())
-	if err := mesh.Ready(ctx, readyTimeout); err != nil {
+	if err := mesh.Ready(ctx, benchReady); err != nil {
 		return nil, stop, err
 	}
 	report.ReadyMS = float64(time.Since(start).Milliseconds())
-	b = &bench.Bench{Queued: o.queued, Progress: o.progress(a)}
+	b = &bench.Bench{Queued: o.Queued, Progress: o.Progress}
 	if b.Workspace, err = mesh.WorkspaceID(ctx); err != nil {
 		return nil, stop, err
 	}
@@ -220,7 +252,7 @@ func (o *benchOptions) start(ctx context.Context, a *app, dir string, report *be
 	return b, stop, nil
 }
 
-func (o *benchOptions) measure(ctx context.Context, b *bench.Bench, names []string, report *benchReport) error {
+func (o *benchRunner) measure(ctx context.Context, b *bench.Bench, names []string, report *benchReport) error {
 	memory := func() (*bench.Memory, error) {
 		if len(b.PIDs) == 0 || !report.names["w5"] {
 			return nil, nil
@@ -245,12 +277,52 @@ func (o *benchOptions) measure(ctx context.Context, b *bench.Bench, names []stri
 	if report.After, err = memory(); err != nil {
 		return err
 	}
-	if o.trace {
+	if o.Trace {
 		report.Stages, err = b.Trace(ctx)
 	}
 	return err
 }
 
-func (o *benchOptions) progress(a *app) func(string) {
-	return func(s string) { fmt.Fprintln(a.stderr, s) }
+// compare measures this program and the one in the directory of --against in turn.
+func (o *benchOptions) compare(ctx context.Context, a *app) error {
+	all, err := o.Compare(ctx, o.against)
+	if err != nil {
+		return err
+	}
+	if a.json() {
+		err = a.printJSONValue(all)
+	} else {
+		err = a.table(comparisonRows(all))
+	}
+	return errors.Join(err, slower(all))
+}
+
+// printBench prints the report as text.
+func (a *app) printBench(r *benchReport) error {
+	b := r.Baseline
+	fmt.Fprintf(a.stdout, "coflux %s, %s, %d slots, %d CPUs, Python %s\n", r.Version, human.Count(r.Nodes, "node"), r.Slots, b.CPUs, b.Python)
+	fmt.Fprintf(a.stdout, "This machine: Python forks and exits in %s ms (%s/s), starts in %s ms; fdatasync %s ms (p99 %s ms)\n",
+		number(b.ForkMS), number(b.ForkRate), number(b.StartMS), number(b.FdatasyncMS), number(b.Fdatasync99))
+	if b.Load > float64(b.CPUs)/2 {
+		fmt.Fprintf(a.stdout, "The machine was busy before (load %s): the figures are worse than it can do\n", number(b.Load))
+	}
+	if r.StartMS > 0 {
+		fmt.Fprintf(a.stdout, "Started: every node answers after %s ms, all serve the module after %s ms\n", number(r.StartMS), number(r.ReadyMS))
+	}
+	fmt.Fprintln(a.stdout)
+	if err := a.table(figureRows(r)); err != nil {
+		return err
+	}
+	if r.Idle != nil && r.After != nil {
+		fmt.Fprintf(a.stdout, "\nW5 memory       idle: %s; after: %s; peak of a node %s MiB\n", memoryText(r.Idle), memoryText(r.After), number(r.After.PeakNode))
+	}
+	if len(r.Stages) > 0 {
+		fmt.Fprintln(a.stdout, "\nOne child call, medians:")
+		rows := [][]string{{"Stage", "ms after the one before", "ms since the first", "Measured"}}
+		for _, s := range r.Stages {
+			rows = append(rows, []string{s.Name, number(s.SinceMS), number(s.AtMS), strconv.Itoa(s.Measured)})
+		}
+		return a.table(rows)
+	}
+	return nil
 }

@@ -37,45 +37,6 @@ type comparison struct {
 	Ratios []float64 `json:"ratios"`
 }
 
-// compare measures this program and the one in the directory of --against in turn.
-func (o *benchOptions) compare(ctx context.Context, a *app) error {
-	self, err := os.Executable()
-	if err != nil {
-		return fmt.Errorf("find this program: %w", err)
-	}
-	other := filepath.Join(o.against, "coflux")
-	if _, err := os.Stat(other); err != nil {
-		return fmt.Errorf("--against names a directory with the programs of another version: %w", err)
-	}
-	names := o.workloads
-	if len(names) == 0 {
-		names = againstWorkloads
-	}
-	args := []string{"bench", "-o", "json", "--nodes", strconv.Itoa(o.nodes), "--workload", strings.Join(names, ",")}
-	if o.python != "" {
-		args = append(args, "--python", o.python)
-	}
-	var all []comparison
-	for round := range againstRounds {
-		o.progress(a)(fmt.Sprintf("round %d of %d", round+1, againstRounds))
-		here, err := figures(ctx, self, args)
-		if err != nil {
-			return fmt.Errorf("measure this version: %w", err)
-		}
-		there, err := figures(ctx, other, args)
-		if err != nil {
-			return fmt.Errorf("measure %s: %w", other, err)
-		}
-		all = compared(all, here, there)
-	}
-	if a.json() {
-		err = a.printJSONValue(all)
-	} else {
-		err = a.table(comparisonRows(all))
-	}
-	return errors.Join(err, slower(all))
-}
-
 // figures runs the benchmark of a program.
 func figures(ctx context.Context, program string, args []string) ([]bench.Figure, error) {
 	cmd := exec.CommandContext(ctx, program, args...)
@@ -143,4 +104,38 @@ func slower(all []comparison) error {
 		return clierr.Failed(fmt.Errorf("this version is slower than the other one in each round, by a factor of more than %.1f: %s", tolerated, strings.Join(names, ", ")))
 	}
 	return nil
+}
+
+// Compare measures this program and the one in dir in alternating rounds.
+func (o *benchRunner) Compare(ctx context.Context, dir string) ([]comparison, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, fmt.Errorf("find this program: %w", err)
+	}
+	other := filepath.Join(dir, "coflux")
+	if _, err := os.Stat(other); err != nil {
+		return nil, fmt.Errorf("--against names a directory with the programs of another version: %w", err)
+	}
+	names := o.Workloads
+	if len(names) == 0 {
+		names = againstWorkloads
+	}
+	args := []string{"bench", "-o", "json", "--nodes", strconv.Itoa(o.Nodes), "--workload", strings.Join(names, ",")}
+	if o.Python != "" {
+		args = append(args, "--python", o.Python)
+	}
+	var all []comparison
+	for round := range againstRounds {
+		o.Progress(fmt.Sprintf("round %d of %d", round+1, againstRounds))
+		here, err := figures(ctx, self, args)
+		if err != nil {
+			return nil, fmt.Errorf("measure this version: %w", err)
+		}
+		there, err := figures(ctx, other, args)
+		if err != nil {
+			return nil, fmt.Errorf("measure %s: %w", other, err)
+		}
+		all = compared(all, here, there)
+	}
+	return all, nil
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // importedBefore lists the schedules that earlier imports have made for a node, by name. Their names begin with that of the node.
-func (o *importOptions) importedBefore(ctx context.Context, c *client.Client, workspace string, at place) ([]importedLine, error) {
+func (o *importer) importedBefore(ctx context.Context, c *client.Client, workspace string, at place) ([]importedLine, error) {
 	doc, err := c.Schedules(ctx, workspace)
 	if err != nil {
 		return nil, fmt.Errorf("failed to get schedules: %w", err)
@@ -65,26 +65,4 @@ func (out *imported) compare(before []importedLine) {
 		old.lineAt = lines[same].lineAt
 		out.Older = append(out.Older, old)
 	}
-}
-
-func (a *app) printBefore(out imported) error {
-	if len(out.Older) > 0 {
-		a.note("\nSchedules of an earlier import run the same commands. If they are older versions of these lines, delete them, or the jobs run twice:")
-		rows := [][]string{{"Line", "Runs also at", "To delete that"}}
-		for _, l := range out.Older {
-			rows = append(rows, []string{l.place(), l.When, "coflux schedules delete " + l.Name})
-		}
-		if err := a.table(rows); err != nil {
-			return err
-		}
-	}
-	if names := out.Others; len(names) > 0 {
-		const most = 10
-		if len(names) > most+1 {
-			names = append(slices.Clone(names[:most]), fmt.Sprintf("and %d more, which 'coflux schedules list' shows", len(names)-most))
-		}
-		fmt.Fprintln(a.stdout, printable("\nThese schedules of earlier imports go on, although this crontab does not have their commands: "+strings.Join(names, ", ")+
-			". 'coflux schedules delete NAME' ends one that is no longer wanted."))
-	}
-	return nil
 }

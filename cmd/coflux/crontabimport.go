@@ -47,21 +47,31 @@ changed since then becomes a new schedule. The command then names the older one,
 const shellModule = "coflux.shell"
 
 // importOptions make schedules of a crontab.
-type importOptions struct {
-	node, user, timezone string
-	paused               bool
-	tellsUser            bool // the node can say as which user it runs commands
+type importOptions struct{ importer }
 
+// importer turns the lines of crontabs into schedules. Call Read, then Import.
+type importer struct {
+	Node     string // runs the commands; "" for the node that is named like this machine
+	User     string // whose lines are imported from a system crontab
+	Timezone string // of the lines that name none
+	Paused   bool
+
+	// Stdin returns the text of the file "-".
+	Stdin func() (string, error)
+	// Notify prints a message for the user.
+	Notify func(format string, args ...any)
+
+	tellsUser bool            // the node can report the user that runs its commands
 	before    []importedLine  // schedules of earlier imports
-	elsewhere map[string]bool // schedules of an earlier import that belong to another node of the same name
-	unbound   map[string]bool // and those that belong to a name, as earlier versions made them, or to a node that is gone for good
+	elsewhere map[string]bool // those that belong to another node of the same name
+	unbound   map[string]bool // those that belong to a name, as older versions made them, or to a removed node
 }
 
 func (o *importOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.node, "node", "", "run the commands on the node `NAME`; if not given: on the one that is named like this machine")
-	f.StringVar(&o.user, "user", "", "the file names a user in each line, as /etc/crontab does: import only the lines of user `NAME`. This does not change as which user the commands run. For /etc/crontab and /etc/cron.d, the present user if not given")
-	f.StringVar(&o.timezone, "timezone", "", "the `ZONE` of the times, as in Europe/Berlin; that of this machine if not given")
-	f.BoolVar(&o.paused, "paused", false, "start nothing until 'coflux schedules resume'")
+	f.StringVar(&o.Node, "node", "", "run the commands on the node `NAME`; if not given: on the one that is named like this machine")
+	f.StringVar(&o.User, "user", "", "the file names a user in each line, as /etc/crontab does: import only the lines of user `NAME`. This does not change as which user the commands run. For /etc/crontab and /etc/cron.d, the present user if not given")
+	f.StringVar(&o.Timezone, "timezone", "", "the `ZONE` of the times, as in Europe/Berlin; that of this machine if not given")
+	f.BoolVar(&o.Paused, "paused", false, "start nothing until 'coflux schedules resume'")
 }
 
 // imported is what became of the lines of a crontab.
@@ -111,12 +121,13 @@ func (o *importOptions) run(ctx context.Context, a *app, args []string) error {
 	if args[0] != "crontab" {
 		return fmt.Errorf("%q cannot be imported: write 'coflux schedules import crontab FILE'", args[0])
 	}
-	tabs, err := o.read(a, args[1:])
+	o.Stdin, o.Notify = a.input, a.say
+	tabs, err := o.read(args[1:])
 	if err != nil {
 		return err
 	}
-	if o.timezone == "" {
-		if o.timezone, err = machineZone(); err != nil {
+	if o.Timezone == "" {
+		if o.Timezone, err = machineZone(); err != nil {
 			return err
 		}
 	}
@@ -124,26 +135,18 @@ func (o *importOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	at, err := o.place(ctx, a, c, workspace)
-	if err != nil {
+	out, err := o.Import(ctx, c, workspace, a.opts.workspace, tabs)
+	if out == nil {
 		return err
-	}
-	if o.before, err = o.importedBefore(ctx, c, workspace, at); err != nil {
-		return err
-	}
-	o.tellUser(ctx, a, c, workspace, at, tabs)
-	out, stopped := o.create(ctx, c, workspace, at, tabs)
-	if stopped == nil {
-		out.compare(o.before)
 	}
 	if a.json() {
-		return errors.Join(a.printJSONValue(out), stopped)
+		return errors.Join(a.printJSONValue(out), err)
 	}
-	return errors.Join(a.printImported(out, tabs), stopped)
+	return errors.Join(a.printImported(*out, tabs), err)
 }
 
 // create makes the schedules of all lines of the user. It fails if it was stopped, or if lines were refused and none is left.
-func (o *importOptions) create(ctx context.Context, c *client.Client, workspace string, at place, tabs []tab) (out imported, err error) {
+func (o *importer) create(ctx context.Context, c *client.Client, workspace string, at place, tabs []tab) (out imported, err error) {
 	out = imported{Created: []importedLine{}, Known: []importedLine{}, Left: []leftLine{}, Older: []importedLine{}, Others: []string{}}
 	others := 0
 	for _, t := range tabs {
@@ -174,7 +177,7 @@ func (o *importOptions) create(ctx context.Context, c *client.Client, workspace 
 }
 
 // createLine makes the schedule of a line. Its name is made of the line, so it is made once for a node.
-func (o *importOptions) createLine(ctx context.Context, c *client.Client, workspace string, at place, from lineAt, job crontab.Job, out *imported) error {
+func (o *importer) createLine(ctx context.Context, c *client.Client, workspace string, at place, from lineAt, job crontab.Job, out *imported) error {
 	named := map[string]string{}
 	for name, value := range map[string]any{"command": job.Command, "env": job.Env, "stdin": job.Stdin, "variables": job.Variables()} {
 		text, err := json.Marshal(value)
@@ -185,7 +188,7 @@ func (o *importOptions) createLine(ctx context.Context, c *client.Client, worksp
 	}
 	zone := job.Zone
 	if zone == "" {
-		zone = o.timezone
+		zone = o.Timezone
 	}
 	input, err := json.Marshal(job.Input)
 	if err != nil {
@@ -202,7 +205,7 @@ func (o *importOptions) createLine(ctx context.Context, c *client.Client, worksp
 	if o.elsewhere[name] { // another node of this name has the same line
 		name += "-" + fingerprint(at.id)
 	}
-	options := map[string]any{"cron": cron.Settle(job.When, name), "timezone": zone, "requires": at.requires(), "paused": o.paused}
+	options := map[string]any{"cron": cron.Settle(job.When, name), "timezone": zone, "requires": at.requires(), "paused": o.Paused}
 	if job.Delay > 0 {
 		options["jitter"] = job.Delay.Milliseconds()
 	}
@@ -308,4 +311,43 @@ func machineZone() (string, error) {
 		return "", errors.New("this machine does not name its time zone: say it with --timezone, as in Europe/Berlin")
 	}
 	return zone, nil
+}
+
+// Import creates the schedules. If it stops partway, it returns the partial result with the error.
+func (o *importer) Import(ctx context.Context, c *client.Client, workspace, workspaceName string, tabs []tab) (*imported, error) {
+	at, err := o.place(ctx, c, workspace, workspaceName)
+	if err != nil {
+		return nil, err
+	}
+	if o.before, err = o.importedBefore(ctx, c, workspace, at); err != nil {
+		return nil, err
+	}
+	o.tellUser(ctx, c, workspace, at, tabs)
+	out, err := o.create(ctx, c, workspace, at, tabs)
+	if err == nil {
+		out.compare(o.before)
+	}
+	return &out, err
+}
+
+func (a *app) printBefore(out imported) error {
+	if len(out.Older) > 0 {
+		a.note("\nSchedules of an earlier import run the same commands. If they are older versions of these lines, delete them, or the jobs run twice:")
+		rows := [][]string{{"Line", "Runs also at", "To delete that"}}
+		for _, l := range out.Older {
+			rows = append(rows, []string{l.place(), l.When, "coflux schedules delete " + l.Name})
+		}
+		if err := a.table(rows); err != nil {
+			return err
+		}
+	}
+	if names := out.Others; len(names) > 0 {
+		const most = 10
+		if len(names) > most+1 {
+			names = append(slices.Clone(names[:most]), fmt.Sprintf("and %d more, which 'coflux schedules list' shows", len(names)-most))
+		}
+		fmt.Fprintln(a.stdout, printable("\nThese schedules of earlier imports go on, although this crontab does not have their commands: "+strings.Join(names, ", ")+
+			". 'coflux schedules delete NAME' ends one that is no longer wanted."))
+	}
+	return nil
 }

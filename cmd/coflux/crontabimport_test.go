@@ -216,16 +216,13 @@ func TestImportForNodesOfOneName(t *testing.T) {
 	}
 }
 
-// The list of schedules that are not in the crontab stays short, and the place of a crontab tells its user.
+// The list of schedules that are not in the crontab stays short.
 func TestImportTexts(t *testing.T) {
 	t.Parallel()
 	a, stdout, _ := terminalApp(newCronNode(t).fakeNode, 24)
 	names := strings.Fields("n.a n.b n.c n.d n.e n.f n.g n.h n.i n.j n.k n.l")
 	if err := a.printBefore(imported{Others: names}); err != nil || !strings.Contains(stdout.String(), "n.j, and 2 more, which") {
 		t.Errorf("%v\n%s", err, stdout)
-	}
-	if text := userText("root", "backup", "alpha"); !strings.Contains(text, "as root, not as backup.") {
-		t.Error(text)
 	}
 }
 

@@ -28,8 +28,8 @@ type place struct {
 func (p place) requires() map[string][]string { return map[string][]string{"node": {p.id}} }
 
 // place finds the node that runs the commands.
-func (o *importOptions) place(ctx context.Context, a *app, c *client.Client, workspace string) (place, error) {
-	name := o.node
+func (o *importer) place(ctx context.Context, c *client.Client, workspace, workspaceName string) (place, error) {
+	name := o.Node
 	if name == "" {
 		var err error
 		if name, err = os.Hostname(); err != nil {
@@ -49,7 +49,7 @@ func (o *importOptions) place(ctx context.Context, a *app, c *client.Client, wor
 		return place{s.Provides["node"][0], cmp.Or(s.NodeID, s.Provides["node"][0])}, nil
 	}
 	hint := "start the node of this machine with --repo " + shellModule
-	if other := otherWorkspace(ctx, c, a.opts.workspace, name); other != "" {
+	if other := otherWorkspace(ctx, c, workspaceName, name); other != "" {
 		hint = fmt.Sprintf("it serves the workspace %s: add --workspace %[1]s", other)
 	}
 	if len(serving) > 0 {
@@ -106,14 +106,14 @@ func otherWorkspace(ctx context.Context, c *client.Client, workspace, name strin
 }
 
 // onThisMachine chooses among nodes of one name the one that answers at an address of this machine.
-func (o *importOptions) onThisMachine(ctx context.Context, c *client.Client, found []client.Session) ([]client.Session, error) {
+func (o *importer) onThisMachine(ctx context.Context, c *client.Client, found []client.Session) ([]client.Session, error) {
 	doc, err := c.Nodes(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("failed to list nodes: %w", err)
 	}
 	var ids []string
 	for _, s := range found {
-		if o.node == "" && isHere(ctx, c.Base) && slices.ContainsFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Self && n.ID == s.NodeID }) {
+		if o.Node == "" && isHere(ctx, c.Base) && slices.ContainsFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Self && n.ID == s.NodeID }) {
 			return []client.Session{s}, nil
 		}
 		ids = append(ids, s.NodeID)

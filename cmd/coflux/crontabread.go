@@ -23,7 +23,7 @@ type tab struct {
 var cronFile = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 
 // read gives the crontabs in files and directories.
-func (o *importOptions) read(a *app, names []string) (tabs []tab, err error) {
+func (o *importer) read(names []string) (tabs []tab, err error) {
 	var files []string
 	for _, name := range names {
 		found, err := os.ReadDir(name)
@@ -36,12 +36,12 @@ func (o *importOptions) read(a *app, names []string) (tabs []tab, err error) {
 			case cronFile.MatchString(e.Name()):
 				files = append(files, filepath.Join(name, e.Name()))
 			default:
-				a.say("left out %s: cron does not read files of such names either; name the file itself to import it", filepath.Join(name, e.Name()))
+				o.Notify("left out %s: cron does not read files of such names either; name the file itself to import it", filepath.Join(name, e.Name()))
 			}
 		}
 	}
 	for _, file := range files {
-		t, err := o.readFile(a, file)
+		t, err := o.readFile(file)
 		if err != nil {
 			return nil, err
 		}
@@ -53,10 +53,10 @@ func (o *importOptions) read(a *app, names []string) (tabs []tab, err error) {
 	return tabs, nil
 }
 
-func (o *importOptions) readFile(a *app, file string) (t tab, err error) {
+func (o *importer) readFile(file string) (t tab, err error) {
 	var text string
 	if file == "-" {
-		text, err = a.input()
+		text, err = o.Stdin()
 	} else {
 		text, err = decode.File(file)
 	}
@@ -70,18 +70,18 @@ func (o *importOptions) readFile(a *app, file string) (t tab, err error) {
 	if dir := filepath.Dir(place); dir == "/var/spool/cron" || dir == "/var/spool/cron/crontabs" {
 		t.owner = filepath.Base(place)
 	}
-	system := place == "/etc/crontab" || filepath.Dir(place) == "/etc/cron.d" || o.user != ""
+	system := place == "/etc/crontab" || filepath.Dir(place) == "/etc/cron.d" || o.User != ""
 	t.File = crontab.Parse(text, system)
 	if !system {
 		if system, err = namesUsers(t.Jobs); err != nil {
 			return t, err
 		}
 		if system {
-			a.say("Each line names its user, as in /etc/cron.d.")
+			o.Notify("Each line names its user, as in /etc/cron.d.")
 			t.File = crontab.Parse(text, true)
 		}
 	}
-	if t.user = o.user; system && t.user == "" {
+	if t.user = o.User; system && t.user == "" {
 		now, err := user.Current()
 		if err != nil {
 			return t, fmt.Errorf("say with --user whose lines to import: %w", err)

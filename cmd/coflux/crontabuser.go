@@ -22,7 +22,7 @@ import (
 const userPatience = 15 * time.Second
 
 // runsAs asks the node for the user of its commands. It gives "" if the node does not say so in time.
-func (o *importOptions) runsAs(ctx context.Context, c *client.Client, workspace string, at place) string {
+func (o *importer) runsAs(ctx context.Context, c *client.Client, workspace string, at place) string {
 	if !o.tellsUser {
 		return ""
 	}
@@ -49,7 +49,7 @@ func (o *importOptions) runsAs(ctx context.Context, c *client.Client, workspace 
 }
 
 // tellUser says as which user the commands run, and what to do if a crontab is for another one.
-func (o *importOptions) tellUser(ctx context.Context, a *app, c *client.Client, workspace string, at place, tabs []tab) {
+func (o *importer) tellUser(ctx context.Context, c *client.Client, workspace string, at place, tabs []tab) {
 	var wanted []string
 	for _, t := range tabs {
 		if !slices.ContainsFunc(t.Jobs, func(job crontab.Job) bool { return job.User == t.user }) {
@@ -68,7 +68,7 @@ func (o *importOptions) tellUser(ctx context.Context, a *app, c *client.Client, 
 	}
 	runs := o.runsAs(ctx, c, workspace, at)
 	for _, name := range wanted {
-		a.say("%s", userText(runs, name, at.name))
+		o.Notify("%s", userText(runs, name, at.name))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -149,69 +150,6 @@ func (o *deployOptions) once(ctx context.Context, a *app, dir string) error {
 		return a.printJSONValue(d)
 	}
 	return a.printDeployment(d, a.now().Sub(began))
-}
-
-// deploy makes the project the current version, unless it is that already, and waits for the nodes.
-func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, workspace string, p *project) (*deployment, error) {
-	show := a.progress()
-	defer show("")
-	before, err := c.Deployments(ctx, workspace)
-	if err != nil {
-		return nil, fmt.Errorf("failed to get the deployments: %w", err)
-	}
-	current := before.Value[p.name]
-	if o.last > 0 && current.Version != o.last {
-		return nil, clierr.WithHint(fmt.Errorf("%w: version %d of %s is not yours", errOvertaken, current.Version, p.name), "'coflux deployments' shows the versions. Repeat the command to go on with yours")
-	}
-	if err := p.displaces(current); err != nil && !o.replace {
-		return nil, err
-	}
-	d := &deployment{Deployed: client.Deployed{Name: p.name, Version: current.Version}, Bundle: p.bundle.Key, Files: len(p.bundle.Files), Size: p.bundle.Size, Modules: p.modules}
-	if d.Environment, err = p.prepare(ctx, c, a.opts.workspace, current, show); err != nil {
-		return nil, err
-	}
-	var spec json.RawMessage
-	if d.Environment != nil {
-		spec = d.Environment.spec
-	}
-	seen := a.seenVersions()
-	if !p.is(current, spec) || current.Script && !o.script {
-		if err := seen.overtaken(workspace, p.name, current, a.now()); err != nil {
-			return nil, err
-		}
-		show("")
-		if err := o.checkRepairs(ctx, a, c, p, current); err != nil {
-			return nil, err
-		}
-		show("sending " + human.FormatSize(float64(len(p.bundle.Content))))
-		if err := store(ctx, c, p.bundle.Key, p.bundle.Content); err != nil {
-			return nil, err
-		}
-		d.Changed = true
-		d.Triggers, err = o.introduce(ctx, a, c, workspace, func(renames client.Renames) (err error) {
-			show("a node is importing " + strings.Join(p.modules, ", ") + ", and gives up after 10 minutes")
-			defer show("")
-			d.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.name, Bundle: p.bundle.Key, Modules: p.modules, Environment: spec,
-				Expects: current.Version, Replace: o.replace, Script: o.script, Repair: o.repair, Renames: renames})
-			return err
-		})
-		if now := overtaker(ctx, c, workspace, p.name, err); p.is(now, spec) {
-			d.Deployed, d.Changed, err = client.Deployed{Name: p.name, Version: now.Version}, false, nil
-		}
-		if err != nil {
-			if o.script && client.IsCode(err, client.CodeModuleServed) {
-				return nil, clierr.WithHint(errors.New(clierr.Message(err)), "rename the file, or deploy the project that has it. With --replace, the file takes its place for new runs, and the schedules in its code stop")
-			}
-			return nil, deployError(err, p.name)
-		}
-	}
-	seen.note(workspace, p.name, d.Version)
-	if p.single { // one node has it, and its run need not wait for the others
-		return d, nil
-	}
-	now, err := awaitNodes(ctx, c, workspace, d.Deployed, show)
-	d.Nodes, d.Unmet = now.Nodes, now.Unmet
-	return d, err
 }
 
 // overtaker gives the deployment if a version of it was refused because another one has become the current one meanwhile. Two jobs may deploy
@@ -371,4 +309,132 @@ func (a *app) printDeployment(d *deployment, took time.Duration) error {
 	}
 	_, err := fmt.Fprintf(a.stdout, "%s %d → %s: %s of code, %s   ready in %s\n", d.Name, d.Version, human.Count(ready, "node"), humanize.Bytes(uint64(d.Size)), d.Environment, human.FormatElapsed(took))
 	return err
+}
+
+// deploy deploys a project, showing progress and asking the user where necessary.
+func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, workspace string, p *project) (*deployment, error) {
+	d := deployer{
+		Client: c, WorkspaceID: workspace, WorkspaceName: a.opts.workspace,
+		Replace: o.replace, Script: o.script, Repair: o.repair, Last: o.last,
+		Now: a.now, Progress: a.progress(), LoadSeen: a.seenVersions,
+		CheckRepairs: func(current client.Deployment) error { return o.checkRepairs(ctx, a, c, p, current) },
+		Introduce: func(send func(client.Renames) error) (*triggerChanges, error) {
+			return o.introduce(ctx, a, c, workspace, send)
+		},
+	}
+	return d.Deploy(ctx, p)
+}
+
+// deployer deploys projects to a workspace. All of its functions must be set.
+type deployer struct {
+	Client                     *client.Client
+	WorkspaceID, WorkspaceName string
+
+	Replace bool // take over modules that are already served
+	Script  bool // the project is a single file, sent by 'coflux run'
+	Repair  bool // the version is a repair by 'coflux fix --done'
+	Last    int  // if not 0, the version that must still be the current one
+
+	Now func() time.Time
+	// Progress shows the current activity; "" clears it.
+	Progress func(string)
+	// LoadSeen returns the versions that the user has seen.
+	LoadSeen func() seenVersions
+	// CheckRepairs is called before the current version is replaced. An error stops the deployment.
+	CheckRepairs func(current client.Deployment) error
+	// Introduce calls send to activate the new version, and returns its effect on triggers.
+	Introduce func(send func(client.Renames) error) (*triggerChanges, error)
+}
+
+// Deploy makes the project the current version, unless it already is, and waits for the nodes.
+func (o *deployer) Deploy(ctx context.Context, p *project) (*deployment, error) {
+	c, workspace, show := o.Client, o.WorkspaceID, o.Progress
+	defer show("")
+	before, err := c.Deployments(ctx, workspace)
+	if err != nil {
+		return nil, fmt.Errorf("failed to get the deployments: %w", err)
+	}
+	current := before.Value[p.name]
+	if o.Last > 0 && current.Version != o.Last {
+		return nil, clierr.WithHint(fmt.Errorf("%w: version %d of %s is not yours", errOvertaken, current.Version, p.name), "'coflux deployments' shows the versions. Repeat the command to go on with yours")
+	}
+	if err := p.displaces(current); err != nil && !o.Replace {
+		return nil, err
+	}
+	d := &deployment{Deployed: client.Deployed{Name: p.name, Version: current.Version}, Bundle: p.bundle.Key, Files: len(p.bundle.Files), Size: p.bundle.Size, Modules: p.modules}
+	if d.Environment, err = p.prepare(ctx, c, o.WorkspaceName, current, show); err != nil {
+		return nil, err
+	}
+	var spec json.RawMessage
+	if d.Environment != nil {
+		spec = d.Environment.spec
+	}
+	seen := o.LoadSeen()
+	if !p.is(current, spec) || current.Script && !o.Script {
+		if err := seen.overtaken(workspace, p.name, current, o.Now()); err != nil {
+			return nil, err
+		}
+		show("")
+		if err := o.CheckRepairs(current); err != nil {
+			return nil, err
+		}
+		show("sending " + human.FormatSize(float64(len(p.bundle.Content))))
+		if err := store(ctx, c, p.bundle.Key, p.bundle.Content); err != nil {
+			return nil, err
+		}
+		d.Changed = true
+		d.Triggers, err = o.Introduce(func(renames client.Renames) (err error) {
+			show("a node is importing " + strings.Join(p.modules, ", ") + ", and gives up after 10 minutes")
+			defer show("")
+			d.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.name, Bundle: p.bundle.Key, Modules: p.modules, Environment: spec,
+				Expects: current.Version, Replace: o.Replace, Script: o.Script, Repair: o.Repair, Renames: renames})
+			return err
+		})
+		if now := overtaker(ctx, c, workspace, p.name, err); p.is(now, spec) {
+			d.Deployed, d.Changed, err = client.Deployed{Name: p.name, Version: now.Version}, false, nil
+		}
+		if err != nil {
+			if o.Script && client.IsCode(err, client.CodeModuleServed) {
+				return nil, clierr.WithHint(errors.New(clierr.Message(err)), "rename the file, or deploy the project that has it. With --replace, the file takes its place for new runs, and the schedules in its code stop")
+			}
+			return nil, deployError(err, p.name)
+		}
+	}
+	seen.note(workspace, p.name, d.Version)
+	if p.single { // one node has it, and its run need not wait for the others
+		return d, nil
+	}
+	now, err := awaitNodes(ctx, c, workspace, d.Deployed, show)
+	d.Nodes, d.Unmet = now.Nodes, now.Unmet
+	return d, err
+}
+
+// seenVersions loads the versions that this user has seen, which are stored next to the logins.
+func (a *app) seenVersions() seenVersions {
+	file := a.contextsFile()
+	if file != "" {
+		file = filepath.Join(filepath.Dir(file), "deployed.json")
+	}
+	return loadSeen(file)
+}
+
+// checkRepairs warns if deploying a project would undo what 'coflux fix --done' has changed. On a
+// terminal it asks, and returns an error if the user declines.
+func (o *deployOptions) checkRepairs(ctx context.Context, a *app, c *client.Client, p *project, d client.Deployment) error {
+	current := versionOf(d, d.Version)
+	if o.repair || !current.Repair {
+		return nil
+	}
+	switch files, err := undoneFiles(ctx, c, p, d); {
+	case err != nil:
+		a.say("warning: version %d of %s is a repair by 'coflux fix', which this deployment may undo. The files could not be compared: %v", d.Version, p.name, err)
+	case len(files) == 0:
+		return nil
+	default:
+		a.say("warning: this deployment undoes a repair: version %d of %s has changes by 'coflux fix' that are missing from your %s", d.Version, p.name, strings.Join(files, ", "))
+	}
+	if o.yes || a.terminalInput() == nil {
+		return nil
+	}
+	return a.askUser("deploy anyway")
 }

@@ -17,27 +17,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 )
 
-// checkRepairs warns if deploying a project would undo what 'coflux fix --done' has changed. On a
-// terminal it asks, and returns an error if the user declines.
-func (o *deployOptions) checkRepairs(ctx context.Context, a *app, c *client.Client, p *project, d client.Deployment) error {
-	current := versionOf(d, d.Version)
-	if o.repair || !current.Repair {
-		return nil
-	}
-	switch files, err := undoneFiles(ctx, c, p, d); {
-	case err != nil:
-		a.say("warning: version %d of %s is a repair by 'coflux fix', which this deployment may undo. The files could not be compared: %v", d.Version, p.name, err)
-	case len(files) == 0:
-		return nil
-	default:
-		a.say("warning: this deployment undoes a repair: version %d of %s has changes by 'coflux fix' that are missing from your %s", d.Version, p.name, strings.Join(files, ", "))
-	}
-	if o.yes || a.terminalInput() == nil {
-		return nil
-	}
-	return a.askUser("deploy anyway")
-}
-
 // undoneFiles returns the files of a project that lack a change of the latest repairs.
 func undoneFiles(ctx context.Context, c *client.Client, p *project, d client.Deployment) ([]string, error) {
 	versions := slices.SortedFunc(slices.Values(d.Versions), func(a, b client.DeploymentVersion) int { return cmp.Compare(b.Version, a.Version) })

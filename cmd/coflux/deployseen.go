@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -19,17 +18,6 @@ import (
 type seenVersions struct {
 	file     string // "" where the environment names no place for it: then no user is warned
 	Versions map[string]int
-}
-
-func (a *app) seenVersions() seenVersions {
-	s := seenVersions{Versions: map[string]int{}}
-	if file := a.contextsFile(); file != "" {
-		s.file = filepath.Join(filepath.Dir(file), "deployed.json")
-		if text, err := os.ReadFile(s.file); err == nil {
-			_ = json.Unmarshal(text, &s.Versions) // a damaged file is written anew
-		}
-	}
-	return s
 }
 
 // note remembers a version. Without a place to write to, only the warning is missing.
@@ -57,4 +45,13 @@ func (s seenVersions) overtaken(workspace, name string, d client.Deployment, now
 	ago := human.FormatElapsed(now.Sub(time.UnixMilli(current.CreatedAt)))
 	return clierr.WithHint(fmt.Errorf("%s deployed version %d of %s %s ago, after version %d, the last one that you have seen. Nothing was changed", *current.CreatedBy, d.Version, name, ago, seen),
 		"take over what has changed, and repeat the command to deploy yours")
+}
+
+// loadSeen reads the seen versions from a file. If file is "", nothing is remembered.
+func loadSeen(file string) seenVersions {
+	s := seenVersions{file: file, Versions: map[string]int{}}
+	if text, err := os.ReadFile(file); err == nil {
+		_ = json.Unmarshal(text, &s.Versions) // a damaged file is overwritten
+	}
+	return s
 }

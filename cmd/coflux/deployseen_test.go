@@ -1,6 +1,7 @@
 package main
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -33,14 +34,13 @@ func TestSomebodyElseHasDeployedMeanwhile(t *testing.T) {
 		"without names":          {3, by(nil, nil), false},
 		"an older mesh":          {9, by(&joe, &ann), false},
 	} {
-		home := t.TempDir()
-		a := &app{env: func(name string) (string, bool) { return home, name == "HOME" }}
-		a.seenVersions().note("W", "shop", c.seen)
-		err := a.seenVersions().overtaken("W", "shop", c.d, time.UnixMilli(180_000))
+		file := filepath.Join(t.TempDir(), "deployed.json")
+		loadSeen(file).note("W", "shop", c.seen)
+		err := loadSeen(file).overtaken("W", "shop", c.d, time.UnixMilli(180_000))
 		if got := err != nil; got != c.warned || got && !strings.HasPrefix(err.Error(), "ann deployed version 4 of shop 2m00s ago") {
 			t.Errorf("%s: %v", name, err)
 		}
-		if err := a.seenVersions().overtaken("W", "shop", c.d, time.Now()); err != nil {
+		if err := loadSeen(file).overtaken("W", "shop", c.d, time.Now()); err != nil {
 			t.Errorf("%s: warned again: %v", name, err)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 )
@@ -71,7 +72,7 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 			return err
 		}
 	default:
-		b.warnIfOutdated(ctx, a)
+		a.warnIfOutdated(ctx, b)
 	}
 	for _, difference := range b.Differences {
 		a.say("unlike on the node: %s", difference)
@@ -83,20 +84,20 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 		a.say("To run it: %s %s", human.ShellQuote(b.Python), human.ShellQuote(filepath.Join(human.ShortPath(b.dir), debugScript)))
 		return nil
 	}
-	return b.debug(a)
+	return a.debugStep(b)
 }
 
 // outdatedPatience is how long a step that needs no mesh waits for one.
 const outdatedPatience = 2 * time.Second
 
 // warnIfOutdated says that other code was deployed since the step was fetched, so that nobody works on a change which --done will refuse. Without a mesh, it says nothing.
-func (b *workbench) warnIfOutdated(ctx context.Context, a *app) {
+func (a *app) warnIfOutdated(ctx context.Context, b *workbench) {
 	if b.Deployment == "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, outdatedPatience)
 	defer cancel()
-	c, workspace, err := b.connect(ctx, a)
+	c, workspace, err := a.folderWorkspace(ctx, b)
 	if err != nil {
 		return
 	}
@@ -111,16 +112,16 @@ func (b *workbench) warnIfOutdated(ctx context.Context, a *app) {
 	}
 }
 
-// connect gives the workspace from which the step was fetched, unless the user names another.
-func (b *workbench) connect(ctx context.Context, a *app) (*client.Client, string, error) {
+// folderWorkspace gives the workspace from which the step was fetched, unless the user names another.
+func (a *app) folderWorkspace(ctx context.Context, b *workbench) (*client.Client, string, error) {
 	if !a.opts.workspaceSet {
 		a.opts.workspace = b.Workspace
 	}
 	return a.workspace(ctx)
 }
 
-// debug runs the step in the foreground. Ctrl-C belongs to the debugger, so it does not end the process from here.
-func (b *workbench) debug(a *app) error {
+// debugStep runs the step in the foreground. Ctrl-C belongs to the debugger, so it does not end the process from here.
+func (a *app) debugStep(b *workbench) error {
 	cmd := exec.Command(b.Python, filepath.Join(b.dir, debugScript))
 	if b.HashSeed != 0 && os.Getenv("PYTHONHASHSEED") == "" {
 		cmd.Env = append(os.Environ(), fmt.Sprint("PYTHONHASHSEED=", b.HashSeed))
@@ -155,7 +156,7 @@ func (b *workbench) debug(a *app) error {
 
 // finish deploys what was changed, and lets the run go on. It asks before it changes anything.
 func (o *fixOptions) finish(ctx context.Context, a *app, b *workbench) error {
-	c, workspace, err := b.connect(ctx, a)
+	c, workspace, err := a.folderWorkspace(ctx, b)
 	if err != nil {
 		return err
 	}
@@ -186,14 +187,14 @@ func (o *fixOptions) finish(ctx context.Context, a *app, b *workbench) error {
 	}
 	if b.Deployment == "" {
 		a.say("The nodes have %s by themselves, so nothing is deployed: the run goes on with the files that they have now.", found.Module)
-	} else if err := b.deploy(ctx, a, c, workspace); err != nil {
+	} else if err := a.deployFix(ctx, b, c, workspace); err != nil {
 		return err
 	}
 	return o.goOn(ctx, a, c, workspace, r, did)
 }
 
-// deploy sends the code of the folder if it was changed, unless that would take back what was deployed meanwhile.
-func (b *workbench) deploy(ctx context.Context, a *app, c *client.Client, workspace string) error {
+// deployFix sends the code of the folder if it was changed, unless that would take back what was deployed meanwhile.
+func (a *app) deployFix(ctx context.Context, b *workbench, c *client.Client, workspace string) error {
 	began := a.now()
 	p, err := b.project()
 	if err != nil {
@@ -278,4 +279,64 @@ func versionOf(d client.Deployment, number int) client.DeploymentVersion {
 		}
 	}
 	return client.DeploymentVersion{}
+}
+
+// chooseLocalResult returns the result to use in place of running the step again, or nil.
+func (o *fixOptions) chooseLocalResult(a *app, b *workbench, target string) (*localResult, error) {
+	local, err := b.localResult()
+	switch {
+	case err != nil:
+		return nil, err
+	case o.useLocalResult && local == nil:
+		return nil, clierr.WithHint(fmt.Errorf("%s has not succeeded on this machine, so there is no local result", target), "run it with 'coflux fix' first, or leave --use-local-result out")
+	case o.useLocalResult && local.Problem != "":
+		return nil, clierr.WithHint(fmt.Errorf("the local result of %s cannot be used: %s", target, local.Problem), "leave --use-local-result out to run the step again in the mesh")
+	case o.useLocalResult || local == nil:
+		return local, nil
+	}
+	readLine := a.terminalInput()
+	ask := readLine != nil && !o.yes
+	warning := fmt.Sprintf("warning: %s has succeeded on this machine, and will run again in the mesh, so its effects happen twice.", target)
+	switch {
+	case local.Problem != "":
+		a.say("%s Its local result cannot be used: %s", warning, local.Problem)
+		if ask {
+			return nil, a.askUser("run it again")
+		}
+		return nil, nil
+	case !ask:
+		a.say("%s --use-local-result avoids that.", warning)
+		return nil, nil
+	}
+	a.say("%s", warning)
+	fmt.Fprint(a.stderr, "Do you want to [u]se the local result instead, [r]un it again, or [c]ancel? [u/r/C] ")
+	answer, err := readLine()
+	switch answer = strings.ToLower(strings.TrimSpace(answer)); {
+	case err == nil && (answer == "u" || answer == "use"):
+		return local, nil
+	case err == nil && (answer == "r" || answer == "run"):
+		return nil, nil
+	}
+	return nil, clierr.Failed(errors.New("nothing was changed"))
+}
+
+// fetch creates the folder of the step that word names.
+func (o *fixOptions) fetch(ctx context.Context, a *app, word string) (*workbench, error) {
+	c, workspace, err := a.workspace(ctx)
+	if err != nil {
+		return nil, err
+	}
+	step, err := a.stepToRepair(ctx, c, workspace, word)
+	if err != nil {
+		return nil, err
+	}
+	b, err := fetchStep(ctx, c, fetchRequest{
+		WorkspaceID: workspace, WorkspaceName: a.opts.workspace, RunID: step.run, StepID: step.id(), Step: step.Step, Word: word,
+		Dir: o.dir, Python: o.python, Current: o.current, Progress: a.progress(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	a.say("Fetched step %s, %s, into %s.", b.Step, runview.CallText(step.Step), human.ShortPath(b.dir))
+	return b, nil
 }

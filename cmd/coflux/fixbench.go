@@ -26,7 +26,7 @@ const (
 
 // workbench is a folder into which a step was fetched.
 type workbench struct {
-	dir string
+	dir string `json:"-"`
 	// Word is how the user has named the step, and Step its id.
 	Word      string `json:"word"`
 	Step      string `json:"step"`

@@ -16,9 +16,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 	"github.com/coflux-mesh/coflux/cmd/internal/download"
-	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/jsonfile"
-	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
@@ -48,20 +46,28 @@ type fetcher struct {
 	*workbench
 	c         *client.Client
 	workspace string
-	step      brokenStep
+	run       string
+	step      *client.Step
 	// ran is the latest attempt that a node has got, or the latest one if there is none.
 	ran *client.Execution
 }
 
-// fetch makes the folder of a step. If that fails, nothing of it is left.
-func (o *fixOptions) fetch(ctx context.Context, a *app, word string) (_ *workbench, err error) {
-	f := &fetcher{}
-	if f.c, f.workspace, err = a.workspace(ctx); err != nil {
-		return nil, err
-	}
-	if f.step, err = a.stepToRepair(ctx, f.c, f.workspace, word); err != nil {
-		return nil, err
-	}
+// fetchRequest names the step to fetch, and where to put it.
+type fetchRequest struct {
+	WorkspaceID, WorkspaceName string
+	RunID, StepID              string
+	Step                       *client.Step
+	Word                       string // how the user named the step
+
+	Dir      string       // the directory in which the folder is created
+	Python   string       // the interpreter; "" chooses one like that of the node
+	Current  bool         // fetch the current code instead of the version that the step ran with
+	Progress func(string) // shows the current activity; "" clears it
+}
+
+// fetchStep creates the folder of a step. On failure, it removes the folder.
+func fetchStep(ctx context.Context, c *client.Client, r fetchRequest) (_ *workbench, err error) {
+	f := &fetcher{c: c, workspace: r.WorkspaceID, run: r.RunID, step: r.Step}
 	attempt, latest := f.step.Latest()
 	for f.ran = latest; attempt > 0; attempt-- {
 		if x := f.step.Executions[strconv.Itoa(attempt)]; x != nil && x.Node != nil {
@@ -69,7 +75,7 @@ func (o *fixOptions) fetch(ctx context.Context, a *app, word string) (_ *workben
 			break
 		}
 	}
-	dir, err := filepath.Abs(filepath.Join(o.dir, benchName(word)))
+	dir, err := filepath.Abs(filepath.Join(r.Dir, benchName(r.Word)))
 	if err != nil {
 		return nil, err
 	}
@@ -81,16 +87,16 @@ func (o *fixOptions) fetch(ctx context.Context, a *app, word string) (_ *workben
 			err = errors.Join(err, os.RemoveAll(dir))
 		}
 	}()
-	f.workbench = &workbench{dir: dir, Word: word, Step: f.step.id(), Workspace: a.opts.workspace, Differences: []string{}}
-	show := a.progress()
+	f.workbench = &workbench{dir: dir, Word: r.Word, Step: r.StepID, Workspace: r.WorkspaceName, Differences: []string{}}
+	show := r.Progress
 	defer show("")
 	show("fetching the code")
-	spec, err := f.fetchCode(ctx, o.current)
+	spec, err := f.fetchCode(ctx, r.Current)
 	if err != nil {
 		return nil, err
 	}
 	show("installing the packages")
-	if err := f.fetchPython(ctx, o.python, spec); err != nil {
+	if err := f.fetchPython(ctx, r.Python, spec); err != nil {
 		return nil, err
 	}
 	show("fetching the values")
@@ -103,8 +109,6 @@ func (o *fixOptions) fetch(ctx context.Context, a *app, word string) (_ *workben
 		f.save()); err != nil {
 		return nil, err
 	}
-	show("")
-	a.say("Fetched step %s, %s, into %s.", f.Step, runview.CallText(f.step.Step), human.ShortPath(dir))
 	return f.workbench, nil
 }
 
@@ -238,9 +242,9 @@ func (f *fetcher) download(ctx context.Context, dir string, files map[string]cli
 // needsBatches reports whether the step is a finished batch, or has called batches.
 func (f *fetcher) needsBatches(ctx context.Context) bool {
 	if f.step.Items > 0 {
-		return failureOf(f.step.Step) == nil
+		return failureOf(f.step) == nil
 	}
-	doc, err := f.c.Run(ctx, f.workspace, f.step.run)
+	doc, err := f.c.Run(ctx, f.workspace, f.run)
 	return err == nil && slices.ContainsFunc(f.ran.Children, func(c client.Child) bool {
 		s := doc.Value.Steps[c.StepID]
 		return s != nil && s.Items > 0
@@ -249,7 +253,7 @@ func (f *fetcher) needsBatches(ctx context.Context) bool {
 
 // fetchValues stores the values of the step with all their blobs and files, so that it runs without the mesh.
 func (f *fetcher) fetchValues(ctx context.Context) error {
-	doc, err := f.c.StepValues(ctx, f.workspace, f.step.run, strconv.Itoa(f.step.StepNumber))
+	doc, err := f.c.StepValues(ctx, f.workspace, f.run, strconv.Itoa(f.step.StepNumber))
 	if err != nil {
 		return fmt.Errorf("failed to get the values of the step: %w", err)
 	}

@@ -1,0 +1,13 @@
+package crontab
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestUserWarning(t *testing.T) {
+	t.Parallel()
+	if text := userText("root", "backup", "alpha"); !strings.Contains(text, "as root, not as backup.") {
+		t.Error(text)
+	}
+}
