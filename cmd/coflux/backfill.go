@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/crontab"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -91,7 +92,7 @@ func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error 
 	}
 	r.WorkspaceID, r.Name = workspace, o.name
 	if r.Name == "" {
-		r.Name = r.Target + "-" + fingerprint(r.Module, r.Arguments, r.Named, o.each)
+		r.Name = r.Target + "-" + crontab.Fingerprint(r.Module, r.Arguments, r.Named, o.each)
 	}
 	r.Options = map[string]any{"each": map[string]any{"argument": argument, "values": values, "atMost": o.atMost}}
 	if o.flags.Changed("priority") {
@@ -116,7 +117,7 @@ func startBackfill(ctx context.Context, a *app, c *client.Client, r client.Sched
 	if err == nil {
 		a.say("Started backfill '%s'.", r.Name)
 	}
-	if !existed(err) {
+	if !clierr.AlreadyExists(err) {
 		return err
 	}
 	e, err := backfill(ctx, c, r)
@@ -129,12 +130,6 @@ func startBackfill(ctx context.Context, a *app, c *client.Client, r client.Sched
 	a.say("Running %s again.", human.Count(len(e.Failed), "failed run"))
 	_, err = c.RunSchedule(patient, r.WorkspaceID, r.Name)
 	return err
-}
-
-// existed tells whether a schedule was refused because it is there already.
-func existed(err error) bool {
-	var refused *client.Error
-	return errors.As(err, &refused) && strings.Contains(string(refused.Details), `"exists"`)
 }
 
 // backfill reads how far a backfill is.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/crontab"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -221,7 +222,7 @@ func TestImportTexts(t *testing.T) {
 	t.Parallel()
 	a, stdout, _ := terminalApp(newCronNode(t).fakeNode, 24)
 	names := strings.Fields("n.a n.b n.c n.d n.e n.f n.g n.h n.i n.j n.k n.l")
-	if err := a.printBefore(imported{Others: names}); err != nil || !strings.Contains(stdout.String(), "n.j, and 2 more, which") {
+	if err := a.printBefore(crontab.Result{Others: names}); err != nil || !strings.Contains(stdout.String(), "n.j, and 2 more, which") {
 		t.Errorf("%v\n%s", err, stdout)
 	}
 }

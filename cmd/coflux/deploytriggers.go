@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
@@ -25,17 +26,9 @@ func (o *renameOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.carryOver, "carry-over", false, "give triggers that look renamed the state and pause of the old ones, without asking")
 }
 
-// triggerChanges are what a deployment has done to the triggers of its workspace, by name.
-type triggerChanges struct {
-	Added   []string          `json:"added"`
-	Removed []string          `json:"removed"`
-	Changed []string          `json:"changed"` // they watch something else
-	Renamed map[string]string `json:"renamed"` // the old names, by the new ones
-}
-
 // introduce calls send to make a version the current one, and reports what that does to triggers. If
 // one looks renamed, it asks or warns first, and calls send again.
-func (o *renameOptions) introduce(ctx context.Context, a *app, c *client.Client, workspace string, send func(client.Renames) error) (*triggerChanges, error) {
+func (o *renameOptions) introduce(ctx context.Context, a *app, c *client.Client, workspace string, send func(client.Renames) error) (*deploy.TriggerChanges, error) {
 	before, _ := c.Triggers(ctx, workspace, "") // older nodes have none
 	err := send(client.Renames{Confirm: !o.carryOver, CarryOver: o.carryOver})
 	var refused *client.Error
@@ -99,8 +92,8 @@ func (o *renameOptions) ask(a *app, renamed map[string]string, before map[string
 }
 
 // reportTriggers prints and returns the differences, nil if there are none.
-func (a *app) reportTriggers(before, after map[string]client.Trigger) *triggerChanges {
-	changes := &triggerChanges{Added: []string{}, Removed: []string{}, Changed: []string{}, Renamed: map[string]string{}}
+func (a *app) reportTriggers(before, after map[string]client.Trigger) *deploy.TriggerChanges {
+	changes := &deploy.TriggerChanges{Added: []string{}, Removed: []string{}, Changed: []string{}, Renamed: map[string]string{}}
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		t := after[name]
 		old, existed := before[name]

@@ -21,6 +21,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/daemon"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 )
 
 // snippet is a block of code of a document, or code within a sentence.
@@ -117,7 +118,7 @@ func flagsOf(t *testing.T, s snippet) string {
 		dir := t.TempDir()
 		err := os.WriteFile(filepath.Join(dir, "pyproject.toml"), []byte(s.code), 0o600)
 		if err == nil {
-			_, err = readProjectSettings(dir)
+			_, err = deploy.ReadSettings(dir)
 		}
 		if err != nil {
 			t.Errorf("%s: %v", s.at, err)

@@ -14,10 +14,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
+	"github.com/coflux-mesh/coflux/cmd/internal/fix"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
-	"github.com/coflux-mesh/coflux/node/code/bundle"
 )
 
 const fixHelp = `
@@ -55,7 +56,7 @@ func (o *fixOptions) AddFlags(f *pflag.FlagSet) {
 
 func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 	word := slices.Concat(args, []string{""})[0]
-	b, err := findWorkbench(o.dir, word)
+	b, err := fix.Find(o.dir, word)
 	switch {
 	case err != nil:
 		return err
@@ -64,7 +65,7 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 	case b == nil && (word == "" || o.done):
 		return clierr.WithHint(errors.New("no step was fetched into this folder"), "'coflux fix RUN' fetches the one that has failed, into the folder fix-RUN")
 	case b != nil && (o.current || o.python != ""):
-		return clierr.WithHint(fmt.Errorf("the step is in %s already", human.ShortPath(b.dir)), "move that folder away to fetch it anew")
+		return clierr.WithHint(fmt.Errorf("the step is in %s already", human.ShortPath(b.Dir)), "move that folder away to fetch it anew")
 	case o.done:
 		return o.finish(ctx, a, b)
 	case b == nil:
@@ -78,10 +79,10 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 		a.say("unlike on the node: %s", difference)
 	}
 	if a.json() {
-		return a.printJSONValue(map[string]any{"folder": b.dir, "stepId": b.Step, "python": b.Python, "differences": b.Differences})
+		return a.printJSONValue(map[string]any{"folder": b.Dir, "stepId": b.Step, "python": b.Python, "differences": b.Differences})
 	}
 	if o.noRun {
-		a.say("To run it: %s %s", human.ShellQuote(b.Python), human.ShellQuote(filepath.Join(human.ShortPath(b.dir), debugScript)))
+		a.say("To run it: %s %s", human.ShellQuote(b.Python), human.ShellQuote(filepath.Join(human.ShortPath(b.Dir), fix.DebugScript)))
 		return nil
 	}
 	return a.debugStep(b)
@@ -91,7 +92,7 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 const outdatedPatience = 2 * time.Second
 
 // warnIfOutdated says that other code was deployed since the step was fetched, so that nobody works on a change which --done will refuse. Without a mesh, it says nothing.
-func (a *app) warnIfOutdated(ctx context.Context, b *workbench) {
+func (a *app) warnIfOutdated(ctx context.Context, b *fix.Folder) {
 	if b.Deployment == "" {
 		return
 	}
@@ -106,14 +107,14 @@ func (a *app) warnIfOutdated(ctx context.Context, b *workbench) {
 		return
 	}
 	current := all.Value[b.Deployment]
-	if key := versionOf(current, current.Version).Bundle; key != "" && key != b.Bundle {
+	if key := deploy.FindVersion(current, current.Version).Bundle; key != "" && key != b.Bundle {
 		a.say("warning: version %d of %s was deployed meanwhile, so --done will not deploy other code from this folder. Move the folder away, and fetch that version with 'coflux fix %s --current'.",
 			current.Version, b.Deployment, b.Word)
 	}
 }
 
 // folderWorkspace gives the workspace from which the step was fetched, unless the user names another.
-func (a *app) folderWorkspace(ctx context.Context, b *workbench) (*client.Client, string, error) {
+func (a *app) folderWorkspace(ctx context.Context, b *fix.Folder) (*client.Client, string, error) {
 	if !a.opts.workspaceSet {
 		a.opts.workspace = b.Workspace
 	}
@@ -121,8 +122,8 @@ func (a *app) folderWorkspace(ctx context.Context, b *workbench) (*client.Client
 }
 
 // debugStep runs the step in the foreground. Ctrl-C belongs to the debugger, so it does not end the process from here.
-func (a *app) debugStep(b *workbench) error {
-	cmd := exec.Command(b.Python, filepath.Join(b.dir, debugScript))
+func (a *app) debugStep(b *fix.Folder) error {
+	cmd := exec.Command(b.Python, filepath.Join(b.Dir, fix.DebugScript))
 	if b.HashSeed != 0 && os.Getenv("PYTHONHASHSEED") == "" {
 		cmd.Env = append(os.Environ(), fmt.Sprint("PYTHONHASHSEED=", b.HashSeed))
 	}
@@ -132,22 +133,22 @@ func (a *app) debugStep(b *workbench) error {
 	}
 	err := cmd.Run()
 	here := ""
-	if human.ShortPath(b.dir) != "." {
+	if human.ShortPath(b.Dir) != "." {
 		here = " " + b.Word
 	}
-	if above := human.ShortPath(filepath.Dir(b.dir)); here != "" && above != "." {
+	if above := human.ShortPath(filepath.Dir(b.Dir)); here != "" && above != "." {
 		here += " --dir " + human.ShellQuote(above)
 	}
 	if errors.As(err, new(*exec.ExitError)) {
 		if a.password == nil {
 			a.say("No debugger opens, because there is no terminal in which you could type to it.")
 		}
-		a.say("Change the code in %s%c, and run the step again with 'coflux fix%s'.", human.ShortPath(b.code()), filepath.Separator, here)
+		a.say("Change the code in %s%c, and run the step again with 'coflux fix%s'.", human.ShortPath(b.CodeDir()), filepath.Separator, here)
 		return errQuiet
 	}
 	if err == nil {
 		a.say("The step works here. 'coflux fix%s --done' lets the run go on, and runs the step once more in the mesh.", here)
-		if local, _ := b.localResult(); local != nil && local.Problem == "" {
+		if local, _ := b.LocalResult(); local != nil && local.Problem == "" {
 			a.say("Add --use-local-result to use this result instead.")
 		}
 	}
@@ -155,7 +156,7 @@ func (a *app) debugStep(b *workbench) error {
 }
 
 // finish deploys what was changed, and lets the run go on. It asks before it changes anything.
-func (o *fixOptions) finish(ctx context.Context, a *app, b *workbench) error {
+func (o *fixOptions) finish(ctx context.Context, a *app, b *fix.Folder) error {
 	c, workspace, err := a.folderWorkspace(ctx, b)
 	if err != nil {
 		return err
@@ -177,7 +178,7 @@ func (o *fixOptions) finish(ctx context.Context, a *app, b *workbench) error {
 	}
 	did := ""
 	if local != nil {
-		if err := local.upload(ctx, c, b); err != nil {
+		if err := local.Upload(ctx, c, b); err != nil {
 			return err
 		}
 		r.ResultValue, did = local.Value, fmt.Sprintf("Step %s, %s, has the result that it had on this machine.", b.Step, found.Target)
@@ -194,19 +195,19 @@ func (o *fixOptions) finish(ctx context.Context, a *app, b *workbench) error {
 }
 
 // deployFix sends the code of the folder if it was changed, unless that would take back what was deployed meanwhile.
-func (a *app) deployFix(ctx context.Context, b *workbench, c *client.Client, workspace string) error {
+func (a *app) deployFix(ctx context.Context, b *fix.Folder, c *client.Client, workspace string) error {
 	began := a.now()
-	p, err := b.project()
+	p, err := b.Project()
 	if err != nil {
 		return err
 	}
-	now, err := digests(b.code(), p.bundle.Files)
+	now, err := fix.Digests(b.CodeDir(), p.Bundle.Files)
 	if err != nil {
 		return err
 	}
-	changed := changedFiles(b.Files, now)
+	changed := deploy.ChangedFiles(b.Files, now)
 	if len(changed) == 0 {
-		a.say("No file in %s was changed, so nothing is deployed: the run goes on with the current version of %s.", human.ShortPath(b.code()), b.Deployment)
+		a.say("No file in %s was changed, so nothing is deployed: the run goes on with the current version of %s.", human.ShortPath(b.CodeDir()), b.Deployment)
 		return nil
 	}
 	all, err := c.Deployments(ctx, workspace)
@@ -214,17 +215,17 @@ func (a *app) deployFix(ctx context.Context, b *workbench, c *client.Client, wor
 		return fmt.Errorf("failed to get the deployments: %w", err)
 	}
 	current := all.Value[b.Deployment]
-	if key := versionOf(current, current.Version).Bundle; key != b.Bundle && key != p.bundle.Key {
+	if key := deploy.FindVersion(current, current.Version).Bundle; key != b.Bundle && key != p.Bundle.Key {
 		return clierr.WithHint(fmt.Errorf("version %d of %s has other code than this folder began with, and your change would take that back", current.Version, b.Deployment),
 			fmt.Sprintf("move the folder away, fetch the step with 'coflux fix %s --current', and change %s there", b.Word, strings.Join(changed, ", ")))
 	}
-	a.seenVersions().note(workspace, b.Deployment, current.Version)
+	a.seenVersions().Record(workspace, b.Deployment, current.Version)
 	d, err := (&deployOptions{last: current.Version, script: b.Script, repair: true}).deploy(ctx, a, c, workspace, p)
 	if err != nil {
 		return err
 	}
-	b.Bundle, b.Files = p.bundle.Key, now
-	if err := b.save(); err != nil {
+	b.Bundle, b.Files = p.Bundle.Key, now
+	if err := b.Save(); err != nil {
 		return err
 	}
 	shown := *a
@@ -238,52 +239,9 @@ func (a *app) deployFix(ctx context.Context, b *workbench, c *client.Client, wor
 	return nil
 }
 
-// project packs the code. Files that were fetched stay in it, although .gitignore may name them.
-func (b *workbench) project() (*project, error) {
-	if b.Script {
-		return readScript(filepath.Join(b.code(), b.Modules[0]+".py"))
-	}
-	const most = 1 << 40 // it was accepted before
-	p, err := readProject(b.code(), b.Deployment, most)
-	if err != nil {
-		return nil, err
-	}
-	files := slices.Clone(p.bundle.Files)
-	for name := range b.Files {
-		if _, err := os.Lstat(filepath.Join(b.code(), name)); err == nil {
-			files = append(files, name)
-		}
-	}
-	slices.Sort(files)
-	p.bundle, err = bundle.Pack(b.code(), bundle.Options{Only: slices.Compact(files), MaxSize: most})
-	return p, err
-}
-
-func changedFiles(before, now map[string]string) (changed []string) {
-	for _, files := range []map[string]string{before, now} {
-		for name := range files {
-			if before[name] != now[name] {
-				changed = append(changed, name)
-			}
-		}
-	}
-	slices.Sort(changed)
-	return slices.Compact(changed)
-}
-
-// versionOf gives a version of a deployment, which is empty if it is not kept.
-func versionOf(d client.Deployment, number int) client.DeploymentVersion {
-	for _, v := range d.Versions {
-		if v.Version == number {
-			return v
-		}
-	}
-	return client.DeploymentVersion{}
-}
-
 // chooseLocalResult returns the result to use in place of running the step again, or nil.
-func (o *fixOptions) chooseLocalResult(a *app, b *workbench, target string) (*localResult, error) {
-	local, err := b.localResult()
+func (o *fixOptions) chooseLocalResult(a *app, b *fix.Folder, target string) (*fix.LocalResult, error) {
+	local, err := b.LocalResult()
 	switch {
 	case err != nil:
 		return nil, err
@@ -321,7 +279,7 @@ func (o *fixOptions) chooseLocalResult(a *app, b *workbench, target string) (*lo
 }
 
 // fetch creates the folder of the step that word names.
-func (o *fixOptions) fetch(ctx context.Context, a *app, word string) (*workbench, error) {
+func (o *fixOptions) fetch(ctx context.Context, a *app, word string) (*fix.Folder, error) {
 	c, workspace, err := a.workspace(ctx)
 	if err != nil {
 		return nil, err
@@ -330,13 +288,13 @@ func (o *fixOptions) fetch(ctx context.Context, a *app, word string) (*workbench
 	if err != nil {
 		return nil, err
 	}
-	b, err := fetchStep(ctx, c, fetchRequest{
+	b, err := fix.Fetch(ctx, c, fix.Request{
 		WorkspaceID: workspace, WorkspaceName: a.opts.workspace, RunID: step.run, StepID: step.id(), Step: step.Step, Word: word,
 		Dir: o.dir, Python: o.python, Current: o.current, Progress: a.progress(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	a.say("Fetched step %s, %s, into %s.", b.Step, runview.CallText(step.Step), human.ShortPath(b.dir))
+	a.say("Fetched step %s, %s, into %s.", b.Step, runview.CallText(step.Step), human.ShortPath(b.Dir))
 	return b, nil
 }

@@ -222,7 +222,7 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, wor
 			return brokenStep{}, notFound(fmt.Sprintf("run %s has no step %d", run, e.step))
 		case e.step != 0:
 			return brokenStep{Step: step, run: run}, nil
-		case failureOf(step) == nil:
+		case runview.Failure(step) == nil:
 			return brokenStep{}, clierr.WithHint(fmt.Errorf("run %s has not failed", run), fmt.Sprintf("name one of its steps, as in %s:2. 'coflux runs inspect %[1]s' shows them", run))
 		}
 		for {
@@ -246,34 +246,18 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, wor
 	}
 }
 
-// failureOf is the outcome of a step that has failed for good, nil for any other step.
-func failureOf(s *client.Step) *client.Result {
-	_, x := s.Latest()
-	if x == nil {
-		return nil
-	}
-	r := x.Result
-	for r != nil && r.Execution != nil {
-		r = r.Result
-	}
-	if r == nil || r.Open() || r.OK() {
-		return nil
-	}
-	return r
-}
-
 // causeOf is the call of a failed step whose failure it has passed on, nil if it has failed by itself.
 // Of several calls with that error, it is the one that the traceback names. It is not certain if the
 // traceback names none of them.
 func causeOf(doc *client.Run, s *client.Step) (cause *client.Step, certain bool) {
-	own := failureOf(s).Error
+	own := runview.Failure(s).Error
 	_, x := s.Latest()
 	for _, child := range x.Children {
 		step := doc.Steps[child.StepID]
 		if step == nil || own == nil || step.StepNumber <= s.StepNumber {
 			continue
 		}
-		switch r := failureOf(step); {
+		switch r := runview.Failure(step); {
 		case r == nil:
 		case r.Error != nil && r.Error.Type == own.Type && r.Error.Message == own.Message:
 			if slices.ContainsFunc(own.Frames, func(f client.Frame) bool {
@@ -295,7 +279,7 @@ var stepFrame = regexp.MustCompile(`, step (\w+:\d+), on node `)
 // streamBehind returns the step whose stream has raised the error that a step has passed on, or nil.
 // That step counts as completed, because its result was the stream.
 func streamBehind(doc *client.Run, s *client.Step) (writer *client.Step) {
-	own := failureOf(s).Error
+	own := runview.Failure(s).Error
 	if own == nil {
 		return nil
 	}
@@ -320,7 +304,7 @@ var itemFrame = regexp.MustCompile(`(?s)^([^(,]+).*, item (\d+)$`)
 // batchBehind returns the batch with the item whose failure a step has passed on, if the item has
 // no step: version 0.1.0 gave it none, and neither does a map with very many failures.
 func batchBehind(doc *client.Run, s *client.Step) *client.Step {
-	own := failureOf(s).Error
+	own := runview.Failure(s).Error
 	if own == nil {
 		return nil
 	}

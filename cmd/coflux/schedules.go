@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/crontab"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -68,7 +69,7 @@ const callWidth = 70
 // startsText is what a schedule starts: the workflow with its arguments. Of a shell command, only the command counts.
 func startsText(ctx context.Context, c *client.Client, s client.Schedule) string {
 	text, arguments := s.Module+"/"+s.Target, s.Arguments
-	if s.Module == shellModule {
+	if s.Module == crontab.ShellModule {
 		arguments = arguments[:min(1, len(arguments))]
 	}
 	if s.Each != nil { // whenText has them

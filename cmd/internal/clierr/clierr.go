@@ -50,3 +50,9 @@ func WithHint(err error, hint string) error { return &HintError{err, hint} }
 
 // Failed marks err as the failure of an operation that was attempted, which has exit status 1.
 func Failed(err error) error { return OutcomeError{err} }
+
+// AlreadyExists tells whether a schedule was refused because it is there already.
+func AlreadyExists(err error) bool {
+	var refused *client.Error
+	return errors.As(err, &refused) && strings.Contains(string(refused.Details), `"exists"`)
+}

@@ -1,4 +1,4 @@
-// Package crontab reads crontabs as cron does.
+// Package crontab parses crontabs as cron does, and imports their lines as schedules.
 package crontab
 
 import (

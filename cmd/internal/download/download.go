@@ -61,6 +61,7 @@ func Open(dir string, force bool, from *client.Client) (*Dir, error) {
 	return &Dir{root, force, from}, nil
 }
 
+// Close releases the directory.
 func (d *Dir) Close() { _ = d.root.Close() }
 
 // Check finds what is in the way before anything is written.

@@ -20,7 +20,7 @@ const module = "github.com/coflux-mesh/coflux"
 // all packages below. The sentence above a row says what the package does.
 var may = map[string][]string{
 	"cmd/coflux-node":    {"pyexec/supervisor", "cmd/internal/..."},
-	"cmd/coflux":         {"consensus/trust", "node/api/client", "node/api/webhook", "node/code/bundle", "node/code/environment", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/interpreter", "pyexec/sdk", "pyexec/supervisor", "scheduler/cron", "scheduler/holidays", "scheduler/timezones", "cmd/internal/..."},
+	"cmd/coflux":         {"consensus/trust", "node/api/client", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/..."},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their errors, transport to ask the mesh about a damaged node,
 	// and trust to recognise tokens.
@@ -41,6 +41,14 @@ var may = map[string][]string{
 	"cmd/internal/runview": {"cmd/internal/human", "cmd/internal/term", "cmd/internal/wait", "node/api/client", "node/value/preview", "node/value/render"},
 	// Writes blobs to files.
 	"cmd/internal/download": {"cmd/internal/clierr", "node/api/client"},
+	// Packs a project and deploys it.
+	"cmd/internal/deploy": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment"},
+	// The local folder in which a failed step is debugged.
+	"cmd/internal/fix": {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/sdk"},
+	// Parses crontabs and imports them as schedules.
+	"cmd/internal/crontab": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/wait", "node/api/client", "node/text/decode", "scheduler/cron", "scheduler/timezones"},
+	// Runs and compares benchmarks.
+	"cmd/internal/bench": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/localmesh", "cmd/internal/version", "node/api/client"},
 	// Parses iCalendar files.
 	"cmd/internal/ics": {"scheduler/timezones"},
 	"cmd/internal/...": {"node", "node/api/client", "node/text/suggest", "consensus/trust", "pyexec", "pyexec/sdk", "cmd/internal/..."},

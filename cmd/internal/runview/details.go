@@ -60,6 +60,7 @@ func latestRepair(s *client.Step) string {
 	return ""
 }
 
+// RepairText describes the repair that created an attempt.
 func RepairText(e *client.Execution) string {
 	text := "repaired"
 	switch r := e.Repair; {

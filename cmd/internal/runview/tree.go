@@ -231,3 +231,19 @@ func ResultNote(r *client.Result) string {
 
 // StuckAfter is how long a step is queued before it is said that no node can take it: one may be just starting.
 const StuckAfter = 3 * time.Second
+
+// Failure is the outcome of a step that has failed for good, nil for any other step.
+func Failure(s *client.Step) *client.Result {
+	_, x := s.Latest()
+	if x == nil {
+		return nil
+	}
+	r := x.Result
+	for r != nil && r.Execution != nil {
+		r = r.Result
+	}
+	if r == nil || r.Open() || r.OK() {
+		return nil
+	}
+	return r
+}

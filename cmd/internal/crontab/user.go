@@ -1,4 +1,4 @@
-package main
+package crontab
 
 import (
 	"cmp"
@@ -14,29 +14,28 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
-	"github.com/coflux-mesh/coflux/cmd/internal/crontab"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// userPatience is how long the import waits for a node to say as which user it runs commands.
-const userPatience = 15 * time.Second
+// userTimeout is how long the import waits for a node to say as which user it runs commands.
+const userTimeout = 15 * time.Second
 
 // runsAs asks the node for the user of its commands. It gives "" if the node does not say so in time.
-func (o *importer) runsAs(ctx context.Context, c *client.Client, workspace string, at place) string {
-	if !o.tellsUser {
+func (o *Importer) runsAs(ctx context.Context, c *client.Client, workspace string, at targetNode) string {
+	if !o.reportsUser {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*userPatience)
+	ctx, cancel := context.WithTimeout(ctx, 2*userTimeout)
 	defer cancel()
 	requires, err := json.Marshal(at.requires())
 	if err != nil {
 		return ""
 	}
-	run, err := c.Submit(ctx, client.SubmitRequest{WorkspaceID: workspace, Module: shellModule, Target: "whoami", Options: map[string]json.RawMessage{"requires": requires}})
+	run, err := c.Submit(ctx, client.SubmitRequest{WorkspaceID: workspace, Module: ShellModule, Target: "whoami", Options: map[string]json.RawMessage{"requires": requires}})
 	if err != nil {
 		return ""
 	}
-	done, err := c.AwaitRun(ctx, workspace, run.RunID, userPatience)
+	done, err := c.AwaitRun(ctx, workspace, run.RunID, userTimeout)
 	if err != nil || !done.Done {
 		_ = c.CancelExecution(ctx, workspace, run.ExecutionID) // nothing needs its answer any more
 		return ""
@@ -48,14 +47,14 @@ func (o *importer) runsAs(ctx context.Context, c *client.Client, workspace strin
 	return name
 }
 
-// tellUser says as which user the commands run, and what to do if a crontab is for another one.
-func (o *importer) tellUser(ctx context.Context, c *client.Client, workspace string, at place, tabs []tab) {
+// reportUser says as which user the commands run, and what to do if a crontab is for another one.
+func (o *Importer) reportUser(ctx context.Context, c *client.Client, workspace string, at targetNode, tabs []Source) {
 	var wanted []string
 	for _, t := range tabs {
-		if !slices.ContainsFunc(t.Jobs, func(job crontab.Job) bool { return job.User == t.user }) {
+		if !slices.ContainsFunc(t.Jobs, func(job Job) bool { return job.User == t.User }) {
 			continue
 		}
-		name := cmp.Or(t.user, t.owner)
+		name := cmp.Or(t.User, t.owner)
 		if now, err := user.Current(); name == "" && err == nil {
 			name = now.Username
 		}
@@ -85,7 +84,7 @@ func userText(name, wanted, tag string) string {
 }
 
 // namesUsers tells whether each command begins with a user of this machine, as in the crontabs of the system. If only some do, it refuses them all.
-func namesUsers(jobs []crontab.Job) (bool, error) {
+func namesUsers(jobs []Job) (bool, error) {
 	var found []string
 	for _, job := range jobs {
 		words := strings.Fields(job.Command)
@@ -103,9 +102,9 @@ func namesUsers(jobs []crontab.Job) (bool, error) {
 		"if each line names its user, as in /etc/cron.d, say with --user whose lines to import; if such a name is a command, write its whole path in the crontab")
 }
 
-// perhapsUser is the first word of a command if it is nothing that this machine knows, and what follows looks like a command: the user of a line
+// LikelyUser is the first word of a command if it is nothing that this machine knows, and what follows looks like a command: the user of a line
 // that comes from another machine.
-func perhapsUser(job crontab.Job) string {
+func LikelyUser(job Job) string {
 	words, path := strings.Fields(job.Command), job.Env["PATH"]
 	if len(words) < 2 || !userName.MatchString(words[0]) || isCommand(words[0], path) || !strings.HasPrefix(words[1], "/") && !isCommand(words[1], path) {
 		return ""

@@ -1,4 +1,4 @@
-package main
+package fix
 
 import (
 	"context"
@@ -9,25 +9,26 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// localResult is the last successful run of a step on this machine, as _runtime/_fix.py writes it.
-type localResult struct {
+// LocalResult is the last successful run of a step on this machine, as _runtime/_fix.py writes it.
+type LocalResult struct {
 	// Value is the result, for RepairRequest.ResultValue. Its blobs are in the folder.
 	Value string
 	// Problem says why the result cannot be used, or is "".
 	Problem string
 }
 
-// localResult returns nil if the step has not succeeded on this machine.
-func (b *workbench) localResult() (*localResult, error) {
-	file := b.own("result.json")
+// LocalResult returns nil if the step has not succeeded on this machine.
+func (f *Folder) LocalResult() (*LocalResult, error) {
+	file := f.metaPath("result.json")
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	var r localResult
+	var r LocalResult
 	if err == nil {
 		err = json.Unmarshal(text, &r)
 	}
@@ -37,8 +38,8 @@ func (b *workbench) localResult() (*localResult, error) {
 	return &r, nil
 }
 
-// upload sends the blobs of the result to the mesh.
-func (r *localResult) upload(ctx context.Context, c *client.Client, b *workbench) error {
+// Upload sends the blobs of the result to the mesh.
+func (r *LocalResult) Upload(ctx context.Context, c *client.Client, b *Folder) error {
 	var value struct {
 		Key        string
 		References []struct{ BlobKey string }
@@ -54,11 +55,11 @@ func (r *localResult) upload(ctx context.Context, c *client.Client, b *workbench
 		if key == "" {
 			continue
 		}
-		content, err := os.ReadFile(b.own("blobs", filepath.Base(key)))
+		content, err := os.ReadFile(b.metaPath("blobs", filepath.Base(key)))
 		if err != nil {
 			return fmt.Errorf("read the local result: %w", err)
 		}
-		if err := store(ctx, c, key, content); err != nil {
+		if err := deploy.StoreBlob(ctx, c, key, content); err != nil {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package deploy
 
 import (
 	"encoding/json"
@@ -13,23 +13,23 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// seenVersions are the newest versions of deployments that this user has deployed or was told of, by workspace and name. Another user's version that came
+// SeenVersions are the newest versions of deployments that this user has deployed or was told of, by workspace and name. Another user's version that came
 // after it may have changes that the user's files lack.
-type seenVersions struct {
+type SeenVersions struct {
 	file     string // "" where the environment names no place for it: then no user is warned
 	Versions map[string]int
 }
 
-// note remembers a version. Without a place to write to, only the warning is missing.
-func (s seenVersions) note(workspace, name string, version int) {
+// Record remembers a version. Without a place to write to, only the warning is missing.
+func (s SeenVersions) Record(workspace, name string, version int) {
 	if key := workspace + "/" + name; s.file != "" && s.Versions[key] != version {
 		s.Versions[key] = version
 		_ = jsonfile.Write(s.file, s.Versions)
 	}
 }
 
-// overtaken is an error if the current version of a deployment is by another user, and newer than the one that this user has seen last.
-func (s seenVersions) overtaken(workspace, name string, d client.Deployment, now time.Time) error {
+// checkOvertaken is an error if the current version of a deployment is by another user, and newer than the one that this user has seen last.
+func (s SeenVersions) checkOvertaken(workspace, name string, d client.Deployment, now time.Time) error {
 	seen := s.Versions[workspace+"/"+name]
 	row := func(number int) *client.DeploymentVersion {
 		if i := slices.IndexFunc(d.Versions, func(v client.DeploymentVersion) bool { return v.Version == number }); i >= 0 {
@@ -41,15 +41,15 @@ func (s seenVersions) overtaken(workspace, name string, d client.Deployment, now
 	if seen == 0 || seen >= d.Version || current == nil || current.CreatedBy == nil || mine != nil && mine.CreatedBy != nil && *mine.CreatedBy == *current.CreatedBy {
 		return nil
 	}
-	s.note(workspace, name, d.Version)
+	s.Record(workspace, name, d.Version)
 	ago := human.FormatElapsed(now.Sub(time.UnixMilli(current.CreatedAt)))
 	return clierr.WithHint(fmt.Errorf("%s deployed version %d of %s %s ago, after version %d, the last one that you have seen. Nothing was changed", *current.CreatedBy, d.Version, name, ago, seen),
 		"take over what has changed, and repeat the command to deploy yours")
 }
 
-// loadSeen reads the seen versions from a file. If file is "", nothing is remembered.
-func loadSeen(file string) seenVersions {
-	s := seenVersions{file: file, Versions: map[string]int{}}
+// LoadSeen reads the seen versions from a file. If file is "", nothing is remembered.
+func LoadSeen(file string) SeenVersions {
+	s := SeenVersions{file: file, Versions: map[string]int{}}
 	if text, err := os.ReadFile(file); err == nil {
 		_ = json.Unmarshal(text, &s.Versions) // a damaged file is overwritten
 	}

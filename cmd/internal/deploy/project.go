@@ -1,46 +1,55 @@
-package main
+package deploy
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/BurntSushi/toml"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
-// project is what 'coflux deploy' sends.
-type project struct {
-	dir, name string
-	modules   []string
-	misnamed  []bundle.Misnamed
-	bundle    *bundle.Bundle
+// isCurrent tells whether the project, with an environment, is the current version of a deployment, and no other one has taken a module of it over.
+func (p *Project) isCurrent(d client.Deployment, spec json.RawMessage) bool {
+	i := slices.IndexFunc(d.Versions, func(v client.DeploymentVersion) bool { return v.Version == d.Version })
+	return i >= 0 && !d.TakenOver && d.Versions[i].Bundle == p.Bundle.Key && sameJSON(d.Versions[i].Environment, spec) && slices.Equal(slices.Sorted(slices.Values(d.Versions[i].Modules)), slices.Sorted(slices.Values(p.Modules)))
+}
+
+// Project is what 'coflux deploy' sends.
+type Project struct {
+	Dir, Name string
+	Modules   []string
+	Misnamed  []bundle.Misnamed
+	Bundle    *bundle.Bundle
 	packages  *environment.Source // nil: it needs none
 	single    bool                // a file, and not a project
 }
 
-// projectSettings are what pyproject.toml says of a project.
-type projectSettings struct {
+// Settings are what pyproject.toml says of a project.
+type Settings struct {
 	Project struct{ Name string }
 	Tool    struct {
 		Coflux struct {
 			Name             string
-			Modules, Include words
+			Modules, Include stringList
 			Packages         *bool // false: the nodes have them
 		}
 	}
 }
 
-// words are a list of texts, or one text alone.
-type words []string
+// stringList are a list of texts, or one text alone.
+type stringList []string
 
-func (w *words) UnmarshalTOML(value any) error {
+func (w *stringList) UnmarshalTOML(value any) error {
 	all, isList := value.([]any)
 	if !isList {
 		all = []any{value}
@@ -58,9 +67,10 @@ func (w *words) UnmarshalTOML(value any) error {
 // deploymentName is what the mesh accepts.
 var deploymentName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
-var notInDeployments = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
+var invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
 
-func readProjectSettings(dir string) (s projectSettings, err error) {
+// ReadSettings reads the pyproject.toml in dir. A missing file means empty settings.
+func ReadSettings(dir string) (s Settings, err error) {
 	file := filepath.Join(dir, "pyproject.toml")
 	meta, err := toml.DecodeFile(file, &s)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -77,36 +87,36 @@ func readProjectSettings(dir string) (s projectSettings, err error) {
 	return s, nil
 }
 
-// stampProject changes whenever a file of the project does.
-func stampProject(dir string) (string, error) {
-	s, err := readProjectSettings(dir)
+// Stamp changes whenever a file of the project does.
+func Stamp(dir string) (string, error) {
+	s, err := ReadSettings(dir)
 	if err != nil {
 		return "", err
 	}
 	return bundle.Stamp(dir, bundle.Options{Include: s.Tool.Coflux.Include})
 }
 
-// readProject packs the project in a directory. An empty name is replaced by that of the project, or of the directory.
-func readProject(dir, name string, maxSize int64) (*project, error) {
+// ReadProject packs the project in a directory. An empty name is replaced by that of the project, or of the directory.
+func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, err
 	}
-	s, err := readProjectSettings(dir)
+	s, err := ReadSettings(dir)
 	if err != nil {
 		return nil, err
 	}
-	p := &project{dir: dir, name: name, modules: s.Tool.Coflux.Modules}
-	for _, other := range []string{s.Tool.Coflux.Name, s.Project.Name, notInDeployments.ReplaceAllString(filepath.Base(dir), "-")} {
-		if p.name == "" {
-			p.name = other
+	p := &Project{Dir: dir, Name: name, Modules: s.Tool.Coflux.Modules}
+	for _, other := range []string{s.Tool.Coflux.Name, s.Project.Name, invalidNameChars.ReplaceAllString(filepath.Base(dir), "-")} {
+		if p.Name == "" {
+			p.Name = other
 		}
 	}
-	if !deploymentName.MatchString(p.name) {
-		return nil, clierr.WithHint(fmt.Errorf("%q cannot name a deployment: it takes letters, digits, dots, _ and -, at most 63, and begins with a letter or a digit", p.name),
+	if !deploymentName.MatchString(p.Name) {
+		return nil, clierr.WithHint(fmt.Errorf("%q cannot name a deployment: it takes letters, digits, dots, _ and -, at most 63, and begins with a letter or a digit", p.Name),
 			"give another name with --name, or in pyproject.toml: [tool.coflux] name = \"shop\"")
 	}
-	if p.bundle, err = bundle.Pack(dir, bundle.Options{Include: s.Tool.Coflux.Include, MaxSize: maxSize}); err != nil {
+	if p.Bundle, err = bundle.Pack(dir, bundle.Options{Include: s.Tool.Coflux.Include, MaxSize: maxSize}); err != nil {
 		var large *bundle.TooLargeError
 		if errors.As(err, &large) {
 			err = clierr.WithHint(err, "leave files out with .gitignore, or allow more with --max-size")
@@ -120,17 +130,17 @@ func readProject(dir, name string, maxSize int64) (*project, error) {
 		}
 		return nil, err
 	}
-	if len(p.modules) > 0 {
+	if len(p.Modules) > 0 {
 		return p, nil
 	}
-	if p.modules, p.misnamed, err = bundle.Modules(dir, p.bundle.Files); err != nil {
+	if p.Modules, p.Misnamed, err = bundle.Modules(dir, p.Bundle.Files); err != nil {
 		return nil, err
 	}
-	if len(p.modules) == 0 && len(p.misnamed) > 0 {
-		first := p.misnamed[0]
+	if len(p.Modules) == 0 && len(p.Misnamed) > 0 {
+		first := p.Misnamed[0]
 		return nil, clierr.WithHint(fmt.Errorf("no module can be deployed: %s imports coflux, but its name cannot be the name of a Python module", first.File), "rename it "+first.Better)
 	}
-	if len(p.modules) == 0 {
+	if len(p.Modules) == 0 {
 		return nil, clierr.WithHint(fmt.Errorf("no module in %s imports coflux, so there is nothing to run", dir), strings.TrimSpace(`
 name the directory of your project: coflux deploy DIR. Or name the modules in its pyproject.toml: [tool.coflux] modules = ["shop.flows"]`))
 	}

@@ -1,4 +1,4 @@
-package main
+package crontab
 
 import (
 	"context"
@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// importedBefore lists the schedules that earlier imports have made for a node, by name. Their names begin with that of the node.
-func (o *importer) importedBefore(ctx context.Context, c *client.Client, workspace string, at place) ([]importedLine, error) {
+// previousImports lists the schedules that earlier imports have made for a node, by name. Their names begin with that of the node.
+func (o *Importer) previousImports(ctx context.Context, c *client.Client, workspace string, at targetNode) ([]ImportedLine, error) {
 	doc, err := c.Schedules(ctx, workspace)
 	if err != nil {
 		return nil, fmt.Errorf("failed to get schedules: %w", err)
@@ -23,10 +23,10 @@ func (o *importer) importedBefore(ctx context.Context, c *client.Client, workspa
 		return nil, fmt.Errorf("failed to list nodes: %w", err)
 	}
 	o.elsewhere, o.unbound = map[string]bool{}, map[string]bool{}
-	var out []importedLine
+	var out []ImportedLine
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
 		s := doc.Value[name]
-		if s.Module != shellModule || !strings.HasPrefix(name, at.name+".") || len(s.Arguments) == 0 {
+		if s.Module != ShellModule || !strings.HasPrefix(name, at.name+".") || len(s.Arguments) == 0 {
 			continue
 		}
 		if !slices.Contains(s.Requires["node"], at.id) {
@@ -36,7 +36,7 @@ func (o *importer) importedBefore(ctx context.Context, c *client.Client, workspa
 			}
 			o.unbound[name] = true
 		}
-		line := importedLine{Name: name, When: human.FormatSchedule(s)}
+		line := ImportedLine{Name: name, When: human.FormatSchedule(s)}
 		text, err := human.ValueJSON(ctx, c, &s.Arguments[0])
 		if err == nil {
 			err = json.Unmarshal([]byte(text), &line.Command)
@@ -51,18 +51,18 @@ func (o *importer) importedBefore(ctx context.Context, c *client.Client, workspa
 
 // compare finds the schedules of earlier imports that no line stands for now. One with the command of a line is probably an older version of that
 // line. The others are not wrong: their lines are gone because cron should not run them, too, or they are in another crontab.
-func (out *imported) compare(before []importedLine) {
+func (out *Result) compare(before []ImportedLine) {
 	lines := slices.Concat(out.Created, out.Known)
 	for _, old := range before {
-		if slices.ContainsFunc(lines, func(l importedLine) bool { return l.Name == old.Name }) {
+		if slices.ContainsFunc(lines, func(l ImportedLine) bool { return l.Name == old.Name }) {
 			continue
 		}
-		same := slices.IndexFunc(lines, func(l importedLine) bool { return l.Command == old.Command })
+		same := slices.IndexFunc(lines, func(l ImportedLine) bool { return l.Command == old.Command })
 		if same < 0 {
 			out.Others = append(out.Others, old.Name)
 			continue
 		}
-		old.lineAt = lines[same].lineAt
+		old.Position = lines[same].Position
 		out.Older = append(out.Older, old)
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package deploy
 
 import (
 	"os"
@@ -23,7 +23,7 @@ func FuzzProject(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		p, err := readProject(dir, "", 1<<20)
+		p, err := ReadProject(dir, "", 1<<20)
 		if err != nil {
 			names := func(what string) bool { return strings.Contains(err.Error(), what) }
 			if !slices.ContainsFunc([]string{dir, "include", "cannot name a deployment"}, names) {
@@ -31,7 +31,7 @@ func FuzzProject(f *testing.F) {
 			}
 			return
 		}
-		if !deploymentName.MatchString(p.name) || len(p.modules) == 0 {
+		if !deploymentName.MatchString(p.Name) || len(p.Modules) == 0 {
 			t.Errorf("%q: %+v", text, p)
 		}
 	})

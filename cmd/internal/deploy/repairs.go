@@ -1,4 +1,4 @@
-package main
+package deploy
 
 import (
 	"bytes"
@@ -17,8 +17,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 )
 
-// undoneFiles returns the files of a project that lack a change of the latest repairs.
-func undoneFiles(ctx context.Context, c *client.Client, p *project, d client.Deployment) ([]string, error) {
+// UndoneFiles returns the files of a project that lack a change of the latest repairs.
+func UndoneFiles(ctx context.Context, c *client.Client, p *Project, d client.Deployment) ([]string, error) {
 	versions := slices.SortedFunc(slices.Values(d.Versions), func(a, b client.DeploymentVersion) int { return cmp.Compare(b.Version, a.Version) })
 	base := slices.IndexFunc(versions, func(v client.DeploymentVersion) bool { return !v.Repair })
 	if base < 0 {
@@ -32,11 +32,11 @@ func undoneFiles(ctx context.Context, c *client.Client, p *project, d client.Dep
 	if err != nil {
 		return nil, err
 	}
-	next, err := bundleFiles(bytes.NewReader(p.bundle.Content))
+	next, err := bundleFiles(bytes.NewReader(p.Bundle.Content))
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(changedFiles(before, repaired), func(name string) bool { return keepsChange(before[name], repaired[name], next[name]) }), nil
+	return slices.DeleteFunc(ChangedFiles(before, repaired), func(name string) bool { return keepsChange(before[name], repaired[name], next[name]) }), nil
 }
 
 // keepsChange reports whether next has the lines that a repair has added to a file, and lacks those
@@ -95,4 +95,17 @@ func bundleFiles(content io.Reader) (map[string]string, error) {
 		return err
 	})
 	return files, err
+}
+
+// ChangedFiles returns the sorted names whose values differ between the two maps.
+func ChangedFiles(before, now map[string]string) (changed []string) {
+	for _, files := range []map[string]string{before, now} {
+		for name := range files {
+			if before[name] != now[name] {
+				changed = append(changed, name)
+			}
+		}
+	}
+	slices.Sort(changed)
+	return slices.Compact(changed)
 }

@@ -1,4 +1,4 @@
-package main
+package bench
 
 import (
 	"bytes"
@@ -13,22 +13,21 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/coflux-mesh/coflux/cmd/internal/bench"
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
 )
 
 const (
-	// againstRounds is how often both versions are measured, in turn, so that what else the machine does meets both.
-	againstRounds = 3
-	// tolerated is the loss that a single round may show by chance. If each round shows more, the command fails.
-	tolerated = 1.4
+	// compareRounds is how often both versions are measured, in turn, so that what else the machine does meets both.
+	compareRounds = 3
+	// maxSlowdown is the loss that a single round may show by chance. If each round shows more, the command fails.
+	maxSlowdown = 1.4
 )
 
-// againstWorkloads are those that are compared if none is named.
-var againstWorkloads = []string{"w1", "w2", "w3", "w4"}
+// compareWorkloads are those that are compared if none is named.
+var compareWorkloads = []string{"w1", "w2", "w3", "w4"}
 
-// comparison is how this version does beside another one.
-type comparison struct {
+// Comparison is how this version does beside another one.
+type Comparison struct {
 	Workload string    `json:"workload"`
 	Unit     string    `json:"unit"`
 	This     []float64 `json:"this"`
@@ -37,8 +36,8 @@ type comparison struct {
 	Ratios []float64 `json:"ratios"`
 }
 
-// figures runs the benchmark of a program.
-func figures(ctx context.Context, program string, args []string) ([]bench.Figure, error) {
+// runProgram runs the benchmark of a program.
+func runProgram(ctx context.Context, program string, args []string) ([]Figure, error) {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it stops its nodes
 	var said bytes.Buffer
@@ -47,23 +46,23 @@ func figures(ctx context.Context, program string, args []string) ([]bench.Figure
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s", err, strings.TrimSpace(said.String()))
 	}
-	var report benchReport
+	var report Report
 	if err := json.Unmarshal(out, &report); err != nil {
 		return nil, fmt.Errorf("its report cannot be read: %w", err)
 	}
 	return report.Figures, nil
 }
 
-// compared adds a round. What only one version can measure is left out.
-func compared(all []comparison, here, there []bench.Figure) []comparison {
+// addRound adds a round. What only one version can measure is left out.
+func addRound(all []Comparison, here, there []Figure) []Comparison {
 	for _, f := range here {
-		i := slices.IndexFunc(there, func(g bench.Figure) bool { return g.Name == f.Name })
+		i := slices.IndexFunc(there, func(g Figure) bool { return g.Name == f.Name })
 		if i < 0 || f.Value <= 0 || there[i].Value <= 0 {
 			continue
 		}
-		at := slices.IndexFunc(all, func(c comparison) bool { return c.Workload == f.Name })
+		at := slices.IndexFunc(all, func(c Comparison) bool { return c.Workload == f.Name })
 		if at < 0 {
-			all, at = append(all, comparison{Workload: f.Name, Unit: f.Unit}), len(all)
+			all, at = append(all, Comparison{Workload: f.Name, Unit: f.Unit}), len(all)
 		}
 		c, ratio := &all[at], there[i].Value/f.Value
 		if f.Higher {
@@ -74,7 +73,8 @@ func compared(all []comparison, here, there []bench.Figure) []comparison {
 	return all
 }
 
-func comparisonRows(all []comparison) [][]string {
+// ComparisonRows returns the comparisons as a table.
+func ComparisonRows(all []Comparison) [][]string {
 	rows := [][]string{{"Workload", "This version", "The other", "Unit", "Times as fast"}}
 	list := func(values []float64, format func(float64) string) string {
 		var texts []string
@@ -84,30 +84,30 @@ func comparisonRows(all []comparison) [][]string {
 		return strings.Join(texts, "  ")
 	}
 	for _, c := range all {
-		rows = append(rows, []string{c.Workload, list(c.This, number), list(c.Other, number), c.Unit, list(c.Ratios, func(r float64) string { return strconv.FormatFloat(r, 'f', 2, 64) })})
+		rows = append(rows, []string{c.Workload, list(c.This, formatNumber), list(c.Other, formatNumber), c.Unit, list(c.Ratios, func(r float64) string { return strconv.FormatFloat(r, 'f', 2, 64) })})
 	}
 	return rows
 }
 
-// slower names the workloads that this version does more slowly in each round, by more than chance explains.
-func slower(all []comparison) error {
+// CheckSlower names the workloads that this version does more slowly in each round, by more than chance explains.
+func CheckSlower(all []Comparison) error {
 	if len(all) == 0 {
 		return errors.New("the two versions have no workload in common")
 	}
 	var names []string
 	for _, c := range all {
-		if slices.Max(c.Ratios) < 1/tolerated {
+		if slices.Max(c.Ratios) < 1/maxSlowdown {
 			names = append(names, c.Workload)
 		}
 	}
 	if len(names) > 0 {
-		return clierr.Failed(fmt.Errorf("this version is slower than the other one in each round, by a factor of more than %.1f: %s", tolerated, strings.Join(names, ", ")))
+		return clierr.Failed(fmt.Errorf("this version is slower than the other one in each round, by a factor of more than %.1f: %s", maxSlowdown, strings.Join(names, ", ")))
 	}
 	return nil
 }
 
 // Compare measures this program and the one in dir in alternating rounds.
-func (o *benchRunner) Compare(ctx context.Context, dir string) ([]comparison, error) {
+func (o *Runner) Compare(ctx context.Context, dir string) ([]Comparison, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("find this program: %w", err)
@@ -118,24 +118,24 @@ func (o *benchRunner) Compare(ctx context.Context, dir string) ([]comparison, er
 	}
 	names := o.Workloads
 	if len(names) == 0 {
-		names = againstWorkloads
+		names = compareWorkloads
 	}
 	args := []string{"bench", "-o", "json", "--nodes", strconv.Itoa(o.Nodes), "--workload", strings.Join(names, ",")}
 	if o.Python != "" {
 		args = append(args, "--python", o.Python)
 	}
-	var all []comparison
-	for round := range againstRounds {
-		o.Progress(fmt.Sprintf("round %d of %d", round+1, againstRounds))
-		here, err := figures(ctx, self, args)
+	var all []Comparison
+	for round := range compareRounds {
+		o.Progress(fmt.Sprintf("round %d of %d", round+1, compareRounds))
+		here, err := runProgram(ctx, self, args)
 		if err != nil {
 			return nil, fmt.Errorf("measure this version: %w", err)
 		}
-		there, err := figures(ctx, other, args)
+		there, err := runProgram(ctx, other, args)
 		if err != nil {
 			return nil, fmt.Errorf("measure %s: %w", other, err)
 		}
-		all = compared(all, here, there)
+		all = addRound(all, here, there)
 	}
 	return all, nil
 }

@@ -1,4 +1,4 @@
-package main
+package deploy
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -18,15 +17,15 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/environment"
 )
 
-// packages is the environment of a project, for its deployment and for people.
-type packages struct {
+// Packages is the environment of a project, for its deployment and for people.
+type Packages struct {
 	spec     json.RawMessage // nil: the nodes use their own Python
 	From     string          `json:"from"`
 	Packages int             `json:"packages"`
 	New      int             `json:"new"` // that the mesh did not have
 }
 
-func (p *packages) String() string {
+func (p *Packages) String() string {
 	if p == nil {
 		return "with the Python of each node"
 	}
@@ -35,7 +34,7 @@ func (p *packages) String() string {
 
 // prepare chooses the packages that a project needs, for the nodes that serve the workspace now, and sends those that the mesh does not have. Packages that were
 // chosen for the current version stay as long as the file that names them does.
-func (p *project) prepare(ctx context.Context, c *client.Client, workspace string, current client.Deployment, show func(string)) (*packages, error) {
+func (p *Project) prepare(ctx context.Context, c *client.Client, workspace string, current client.Deployment, show func(string)) (*Packages, error) {
 	source := p.packages
 	if source == nil {
 		return nil, nil
@@ -52,7 +51,7 @@ func (p *project) prepare(ctx context.Context, c *client.Client, workspace strin
 	for _, v := range current.Versions {
 		var spec environment.Spec
 		if v.Version == current.Version && json.Unmarshal(v.Environment, &spec) == nil && spec.Lock == source.Lock && spec.Covers(all) {
-			return &packages{spec: v.Environment, From: source.From, Packages: spec.Packages()}, nil
+			return &Packages{spec: v.Environment, From: source.From, Packages: spec.Packages()}, nil
 		}
 	}
 	show("choosing packages from " + source.From)
@@ -65,7 +64,7 @@ func (p *project) prepare(ctx context.Context, c *client.Client, workspace strin
 		return nil, err
 	}
 	text, err := json.Marshal(spec)
-	return &packages{spec: text, From: source.From, Packages: spec.Packages(), New: sent}, err
+	return &Packages{spec: text, From: source.From, Packages: spec.Packages(), New: sent}, err
 }
 
 // installers are the nodes that need the packages of a workspace's deployments.
@@ -85,7 +84,7 @@ func sendWheels(ctx context.Context, c *client.Client, wheels []environment.Whee
 	group.SetLimit(4)
 	for _, w := range wheels {
 		group.Go(func() error {
-			has, err := holds(ctx, c, w.Key)
+			has, err := holdBlob(ctx, c, w.Key)
 			if err != nil || has {
 				return err
 			}
@@ -109,20 +108,6 @@ func sendWheels(ctx context.Context, c *client.Client, wheels []environment.Whee
 	show(fmt.Sprintf("sending new ones of %d packages", len(wheels)))
 	err := group.Wait()
 	return int(sent.Load()), err
-}
-
-// holdPatience is how long a node may look for a blob. One that has just ended may have it, and would be waited for.
-const holdPatience = 3 * time.Second
-
-// holds tells whether the mesh has a blob, and keeps it until the deployment names it. If that is not known in time, the blob is sent again.
-func holds(ctx context.Context, c *client.Client, key string) (bool, error) {
-	short, cancel := context.WithTimeout(ctx, holdPatience)
-	defer cancel()
-	err := c.HoldBlobs(short, []string{key})
-	if client.IsCode(err, client.CodeNotFound) || err != nil && short.Err() != nil && ctx.Err() == nil {
-		return false, nil
-	}
-	return err == nil, err
 }
 
 // sameJSON tells whether two documents, which may be missing, say the same.

@@ -1,4 +1,4 @@
-package main
+package crontab
 
 import (
 	"cmp"
@@ -16,24 +16,24 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// shellPatience is how long the import waits for a node that has just been started.
-const shellPatience = 10 * time.Second
+// nodeTimeout is how long the import waits for a node that has just been started.
+const nodeTimeout = 10 * time.Second
 
-// place is the node that runs the commands.
-type place struct {
+// targetNode is the node that runs the commands.
+type targetNode struct {
 	name string // as its tag node has it; the schedules begin with it
 	id   string // another value of that tag, which no other node has; of a worker, it is the name, because each start has another id
 }
 
-func (p place) requires() map[string][]string { return map[string][]string{"node": {p.id}} }
+func (p targetNode) requires() map[string][]string { return map[string][]string{"node": {p.id}} }
 
-// place finds the node that runs the commands.
-func (o *importer) place(ctx context.Context, c *client.Client, workspace, workspaceName string) (place, error) {
+// findNode finds the node that runs the commands.
+func (o *Importer) findNode(ctx context.Context, c *client.Client, workspace, workspaceName string) (targetNode, error) {
 	name := o.Node
 	if name == "" {
 		var err error
 		if name, err = os.Hostname(); err != nil {
-			return place{}, fmt.Errorf("say with --node where the commands run: %w", err)
+			return targetNode{}, fmt.Errorf("say with --node where the commands run: %w", err)
 		}
 	}
 	found, serving, err := shellSessions(ctx, c, workspace, name)
@@ -41,14 +41,14 @@ func (o *importer) place(ctx context.Context, c *client.Client, workspace, works
 		found, err = o.onThisMachine(ctx, c, found)
 	}
 	if err != nil {
-		return place{}, err
+		return targetNode{}, err
 	}
 	if len(found) == 1 {
 		s := found[0]
-		o.tellsUser = slices.Contains(s.Targets[shellModule], "whoami")
-		return place{s.Provides["node"][0], cmp.Or(s.NodeID, s.Provides["node"][0])}, nil
+		o.reportsUser = slices.Contains(s.Targets[ShellModule], "whoami")
+		return targetNode{s.Provides["node"][0], cmp.Or(s.NodeID, s.Provides["node"][0])}, nil
 	}
-	hint := "start the node of this machine with --repo " + shellModule
+	hint := "start the node of this machine with --repo " + ShellModule
 	if other := otherWorkspace(ctx, c, workspaceName, name); other != "" {
 		hint = fmt.Sprintf("it serves the workspace %s: add --workspace %[1]s", other)
 	}
@@ -56,12 +56,12 @@ func (o *importer) place(ctx context.Context, c *client.Client, workspace, works
 		slices.Sort(serving)
 		hint += ", or say with --node where the commands run: " + strings.Join(serving, ", ")
 	}
-	return place{}, clierr.WithHint(fmt.Errorf("no node named %s serves %s", name, shellModule), hint)
+	return targetNode{}, clierr.WithHint(fmt.Errorf("no node named %s serves %s", name, ShellModule), hint)
 }
 
 // shellSessions are the sessions that run shell commands: those of a node, and the names of all. A node that has no modules may still import them, and is waited for.
 func shellSessions(ctx context.Context, c *client.Client, workspace, name string) (found []client.Session, serving []string, err error) {
-	patient, cancel := context.WithTimeout(ctx, shellPatience)
+	patient, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	for {
 		doc, err := c.Sessions(ctx, workspace)
@@ -70,7 +70,7 @@ func shellSessions(ctx context.Context, c *client.Client, workspace, name string
 		}
 		serving = nil
 		for _, s := range doc.Value {
-			if len(s.Targets[shellModule]) == 0 || len(s.Provides["node"]) == 0 {
+			if len(s.Targets[ShellModule]) == 0 || len(s.Provides["node"]) == 0 {
 				continue
 			}
 			if s.Node == name || s.NodeID == name {
@@ -86,7 +86,7 @@ func shellSessions(ctx context.Context, c *client.Client, workspace, name string
 			return nil, nil, fmt.Errorf("failed to list nodes: %w", err)
 		}
 		begins := func(n client.Node) bool {
-			return (n.Name == name || n.ID == name) && n.State == "alive" && n.Python != "" && !slices.ContainsFunc(n.Modules, func(m client.NodeModule) bool { return m.Name != shellModule || m.Error != nil })
+			return (n.Name == name || n.ID == name) && n.State == "alive" && n.Python != "" && !slices.ContainsFunc(n.Modules, func(m client.NodeModule) bool { return m.Name != ShellModule || m.Error != nil })
 		}
 		if !slices.ContainsFunc(nodes.Value.Nodes, begins) || wait.Sleep(patient, wait.ImportPollInterval) != nil {
 			return nil, serving, ctx.Err()
@@ -98,7 +98,7 @@ func shellSessions(ctx context.Context, c *client.Client, workspace, name string
 func otherWorkspace(ctx context.Context, c *client.Client, workspace, name string) string {
 	nodes, _ := c.Nodes(ctx) // without an answer, the caller has less to say
 	for _, n := range nodes.Value.Nodes {
-		if n.Name == name && n.Workspace != workspace && slices.ContainsFunc(n.Modules, func(m client.NodeModule) bool { return m.Name == shellModule }) {
+		if n.Name == name && n.Workspace != workspace && slices.ContainsFunc(n.Modules, func(m client.NodeModule) bool { return m.Name == ShellModule }) {
 			return n.Workspace
 		}
 	}
@@ -106,14 +106,14 @@ func otherWorkspace(ctx context.Context, c *client.Client, workspace, name strin
 }
 
 // onThisMachine chooses among nodes of one name the one that answers at an address of this machine.
-func (o *importer) onThisMachine(ctx context.Context, c *client.Client, found []client.Session) ([]client.Session, error) {
+func (o *Importer) onThisMachine(ctx context.Context, c *client.Client, found []client.Session) ([]client.Session, error) {
 	doc, err := c.Nodes(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("failed to list nodes: %w", err)
 	}
 	var ids []string
 	for _, s := range found {
-		if o.Node == "" && isHere(ctx, c.Base) && slices.ContainsFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Self && n.ID == s.NodeID }) {
+		if o.Node == "" && isLocal(ctx, c.Base) && slices.ContainsFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Self && n.ID == s.NodeID }) {
 			return []client.Session{s}, nil
 		}
 		ids = append(ids, s.NodeID)
@@ -122,8 +122,8 @@ func (o *importer) onThisMachine(ctx context.Context, c *client.Client, found []
 	return nil, clierr.WithHint(fmt.Errorf("%d nodes are named %s", len(found), found[0].Node), "say with --node which one is meant, by its id: "+strings.Join(ids, ", "))
 }
 
-// isHere tells whether a URL leads to this machine.
-func isHere(ctx context.Context, address string) bool {
+// isLocal tells whether a URL leads to this machine.
+func isLocal(ctx context.Context, address string) bool {
 	at, err := url.Parse(address)
 	if err != nil {
 		return false

@@ -1,4 +1,4 @@
-package main
+package deploy
 
 import (
 	"path/filepath"
@@ -35,12 +35,12 @@ func TestSomebodyElseHasDeployedMeanwhile(t *testing.T) {
 		"an older mesh":          {9, by(&joe, &ann), false},
 	} {
 		file := filepath.Join(t.TempDir(), "deployed.json")
-		loadSeen(file).note("W", "shop", c.seen)
-		err := loadSeen(file).overtaken("W", "shop", c.d, time.UnixMilli(180_000))
+		LoadSeen(file).Record("W", "shop", c.seen)
+		err := LoadSeen(file).checkOvertaken("W", "shop", c.d, time.UnixMilli(180_000))
 		if got := err != nil; got != c.warned || got && !strings.HasPrefix(err.Error(), "ann deployed version 4 of shop 2m00s ago") {
 			t.Errorf("%s: %v", name, err)
 		}
-		if err := loadSeen(file).overtaken("W", "shop", c.d, time.Now()); err != nil {
+		if err := LoadSeen(file).checkOvertaken("W", "shop", c.d, time.Now()); err != nil {
 			t.Errorf("%s: warned again: %v", name, err)
 		}
 	}

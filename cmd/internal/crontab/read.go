@@ -1,4 +1,4 @@
-package main
+package crontab
 
 import (
 	"fmt"
@@ -7,23 +7,22 @@ import (
 	"path/filepath"
 	"regexp"
 
-	"github.com/coflux-mesh/coflux/cmd/internal/crontab"
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
-// tab is a crontab to import.
-type tab struct {
-	crontab.File
-	name  string // of its file, if there are several
-	user  string // whose lines are meant; "" if the lines name no users
+// Source is a crontab to import.
+type Source struct {
+	File
+	Name  string // of its file, if there are several
+	User  string // whose lines are meant; "" if the lines name no users
 	owner string // if its place tells that
 }
 
 // cronFile matches the names that cron reads in a directory.
 var cronFile = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 
-// read gives the crontabs in files and directories.
-func (o *importer) read(names []string) (tabs []tab, err error) {
+// Read gives the crontabs in files and directories.
+func (o *Importer) Read(names []string) (tabs []Source, err error) {
 	var files []string
 	for _, name := range names {
 		found, err := os.ReadDir(name)
@@ -46,14 +45,14 @@ func (o *importer) read(names []string) (tabs []tab, err error) {
 			return nil, err
 		}
 		if len(files) > 1 {
-			t.name = file
+			t.Name = file
 		}
 		tabs = append(tabs, t)
 	}
 	return tabs, nil
 }
 
-func (o *importer) readFile(file string) (t tab, err error) {
+func (o *Importer) readFile(file string) (t Source, err error) {
 	var text string
 	if file == "-" {
 		text, err = o.Stdin()
@@ -71,22 +70,22 @@ func (o *importer) readFile(file string) (t tab, err error) {
 		t.owner = filepath.Base(place)
 	}
 	system := place == "/etc/crontab" || filepath.Dir(place) == "/etc/cron.d" || o.User != ""
-	t.File = crontab.Parse(text, system)
+	t.File = Parse(text, system)
 	if !system {
 		if system, err = namesUsers(t.Jobs); err != nil {
 			return t, err
 		}
 		if system {
 			o.Notify("Each line names its user, as in /etc/cron.d.")
-			t.File = crontab.Parse(text, true)
+			t.File = Parse(text, true)
 		}
 	}
-	if t.user = o.User; system && t.user == "" {
+	if t.User = o.User; system && t.User == "" {
 		now, err := user.Current()
 		if err != nil {
 			return t, fmt.Errorf("say with --user whose lines to import: %w", err)
 		}
-		t.user = now.Username
+		t.User = now.Username
 	}
 	return t, nil
 }

@@ -1,4 +1,4 @@
-package main
+package fix
 
 import (
 	"context"
@@ -15,8 +15,10 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 	"github.com/coflux-mesh/coflux/cmd/internal/download"
 	"github.com/coflux-mesh/coflux/cmd/internal/jsonfile"
+	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 	"github.com/coflux-mesh/coflux/node/code/environment"
@@ -24,7 +26,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/sdk"
 )
 
-const debugText = `"""Runs step %s, %s, with the values that it had in the mesh. Set breakpoints in its code, and debug this file.
+const debugTemplate = `"""Runs step %s, %s, with the values that it had in the mesh. Set breakpoints in its code, and debug this file.
 
 The interpreter for it is %s
 """
@@ -43,7 +45,7 @@ if __name__ == "__main__":
 
 // fetcher fills the folder of a step.
 type fetcher struct {
-	*workbench
+	*Folder
 	c         *client.Client
 	workspace string
 	run       string
@@ -52,8 +54,8 @@ type fetcher struct {
 	ran *client.Execution
 }
 
-// fetchRequest names the step to fetch, and where to put it.
-type fetchRequest struct {
+// Request names the step to fetch, and where to put it.
+type Request struct {
 	WorkspaceID, WorkspaceName string
 	RunID, StepID              string
 	Step                       *client.Step
@@ -65,8 +67,8 @@ type fetchRequest struct {
 	Progress func(string) // shows the current activity; "" clears it
 }
 
-// fetchStep creates the folder of a step. On failure, it removes the folder.
-func fetchStep(ctx context.Context, c *client.Client, r fetchRequest) (_ *workbench, err error) {
+// Fetch creates the folder of a step. On failure, it removes the folder.
+func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err error) {
 	f := &fetcher{c: c, workspace: r.WorkspaceID, run: r.RunID, step: r.Step}
 	attempt, latest := f.step.Latest()
 	for f.ran = latest; attempt > 0; attempt-- {
@@ -75,7 +77,7 @@ func fetchStep(ctx context.Context, c *client.Client, r fetchRequest) (_ *workbe
 			break
 		}
 	}
-	dir, err := filepath.Abs(filepath.Join(r.Dir, benchName(r.Word)))
+	dir, err := filepath.Abs(filepath.Join(r.Dir, folderName(r.Word)))
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +89,7 @@ func fetchStep(ctx context.Context, c *client.Client, r fetchRequest) (_ *workbe
 			err = errors.Join(err, os.RemoveAll(dir))
 		}
 	}()
-	f.workbench = &workbench{dir: dir, Word: r.Word, Step: r.StepID, Workspace: r.WorkspaceName, Differences: []string{}}
+	f.Folder = &Folder{Dir: dir, Word: r.Word, Step: r.StepID, Workspace: r.WorkspaceName, Differences: []string{}}
 	show := r.Progress
 	defer show("")
 	show("fetching the code")
@@ -103,25 +105,25 @@ func fetchStep(ctx context.Context, c *client.Client, r fetchRequest) (_ *workbe
 	if err := f.fetchValues(ctx); err != nil {
 		return nil, err
 	}
-	script := fmt.Sprintf(debugText, f.Step, f.step.Target, filepath.ToSlash(f.Python))
-	if err := errors.Join(os.CopyFS(f.own("sdk"), sdk.Files), os.WriteFile(filepath.Join(dir, debugScript), []byte(script), 0o644),
+	script := fmt.Sprintf(debugTemplate, f.Step, f.step.Target, filepath.ToSlash(f.Python))
+	if err := errors.Join(os.CopyFS(f.metaPath("sdk"), sdk.Files), os.WriteFile(filepath.Join(dir, DebugScript), []byte(script), 0o644),
 		os.WriteFile(filepath.Join(dir, ".gitignore"), []byte("*\n"), 0o644), // so that neither Git nor a deployment of the project around it takes the folder
-		f.save()); err != nil {
+		f.Save()); err != nil {
 		return nil, err
 	}
-	return f.workbench, nil
+	return f.Folder, nil
 }
 
-func (f *fetcher) differs(format string, args ...any) {
+func (f *fetcher) addDifference(format string, args ...any) {
 	f.Differences = append(f.Differences, fmt.Sprintf(format, args...))
 }
 
 // fetchCode unpacks the deployed code, and gives the description of its packages, nil if it has none.
 func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage, error) {
 	if f.ran.Deployment == nil && f.ran.Files != "" {
-		f.Code = filepath.Dir(f.dir)
+		f.Code = filepath.Dir(f.Dir)
 		f.Path = bundle.SearchPath(f.Code)
-		f.differs("%s was not deployed, so the mesh cannot send it: the code is that in %s", f.step.Module, f.Code)
+		f.addDifference("%s was not deployed, so the mesh cannot send it: the code is that in %s", f.step.Module, f.Code)
 		return nil, nil
 	}
 	all, err := f.c.Deployments(ctx, f.workspace)
@@ -137,34 +139,34 @@ func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage,
 		f.Deployment = f.ran.Deployment.Name
 	}
 	d := all.Value[f.Deployment]
-	v := versionOf(d, d.Version)
+	v := deploy.FindVersion(d, d.Version)
 	switch ran := f.ran.Deployment; {
 	case v.Bundle == "":
 		return nil, fmt.Errorf("the mesh does not have the code of %s: no deployment has the module", f.step.Module)
 	case ran == nil:
-		f.differs("the version that the step ran with is not kept any more, so this is the current one, %s %d", f.Deployment, v.Version)
+		f.addDifference("the version that the step ran with is not kept any more, so this is the current one, %s %d", f.Deployment, v.Version)
 	case current && ran.Version != v.Version:
-		f.differs("this is version %d of %s, and the step ran with version %d", v.Version, f.Deployment, ran.Version)
-	case versionOf(d, ran.Version).Bundle != v.Bundle:
-		f.differs("version %d of %s is current by now, so changes to this one cannot be deployed: --current fetches that", v.Version, f.Deployment)
+		f.addDifference("this is version %d of %s, and the step ran with version %d", v.Version, f.Deployment, ran.Version)
+	case deploy.FindVersion(d, ran.Version).Bundle != v.Bundle:
+		f.addDifference("version %d of %s is current by now, so changes to this one cannot be deployed: --current fetches that", v.Version, f.Deployment)
 		fallthrough
 	default:
-		v = versionOf(d, ran.Version)
+		v = deploy.FindVersion(d, ran.Version)
 	}
-	f.Code, f.Script, f.Modules, f.Bundle = benchCode, d.Script, v.Modules, v.Bundle
+	f.Code, f.Script, f.Modules, f.Bundle = codeDir, d.Script, v.Modules, v.Bundle
 	content, err := f.c.OpenBlob(ctx, v.Bundle)
 	if err != nil {
 		return nil, fmt.Errorf("failed to get the code: %w", err)
 	}
 	defer content.Close()
-	if err := bundle.Unpack(content, f.code()); err != nil {
+	if err := bundle.Unpack(content, f.CodeDir()); err != nil {
 		return nil, err
 	}
-	for _, path := range bundle.SearchPath(f.code()) {
-		f.Path = append(f.Path, strings.TrimPrefix(path, f.dir+string(filepath.Separator)))
+	for _, path := range bundle.SearchPath(f.CodeDir()) {
+		f.Path = append(f.Path, strings.TrimPrefix(path, f.Dir+string(filepath.Separator)))
 	}
 	var names []string
-	err = fs.WalkDir(os.DirFS(f.code()), ".", func(name string, entry fs.DirEntry, err error) error {
+	err = fs.WalkDir(os.DirFS(f.CodeDir()), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
@@ -172,7 +174,7 @@ func (f *fetcher) fetchCode(ctx context.Context, current bool) (json.RawMessage,
 		return nil
 	})
 	if err == nil {
-		f.Files, err = digests(f.code(), names)
+		f.Files, err = Digests(f.CodeDir(), names)
 	}
 	if string(v.Environment) == "null" {
 		return nil, err
@@ -201,34 +203,36 @@ func (f *fetcher) fetchPython(ctx context.Context, given string, spec json.RawMe
 	}
 	f.Python = base.Executable
 	if node.Python != "" && node.Python != base.Release() {
-		f.differs("this is Python %s, and %s has %s", base.Release(), node.Name, node.Python)
+		f.addDifference("this is Python %s, and %s has %s", base.Release(), node.Name, node.Python)
 	}
 	if node.Platform != "" && node.Platform != base.Platform {
-		f.differs("%s is a Linux machine with %s, and this machine is not", node.Name, node.Platform)
+		f.addDifference("%s is a Linux machine with %s, and this machine is not", node.Name, node.Platform)
 	}
 	var packages environment.Spec
 	if spec == nil || json.Unmarshal(spec, &packages) != nil {
-		f.differs("the node has its own packages, and here those of %s are used", base.Executable)
+		f.addDifference("the node has its own packages, and here those of %s are used", base.Executable)
 		return nil
 	}
 	if !packages.Fits(base.Release(), base.Platform) {
-		f.differs("the mesh has no packages for this machine and its Python, so those of %s are used: install what %s names", base.Executable, packages.From)
+		f.addDifference("the mesh has no packages for this machine and its Python, so those of %s are used: install what %s names", base.Executable, packages.From)
 		return nil
 	}
-	f.Python, err = environment.Prepare(ctx, base, thisUser{}, spec, f.own("python"), func(ctx context.Context, key, path string) error {
+	f.Python, err = environment.Prepare(ctx, base, currentUser{}, spec, f.metaPath("python"), func(ctx context.Context, key, path string) error {
 		return f.download(ctx, filepath.Dir(path), map[string]client.AssetFile{filepath.Base(path): {BlobKey: key}})
 	})
 	return err
 }
 
-// thisUser installs packages with the rights of the command.
-type thisUser struct{}
+// currentUser installs packages with the rights of the command.
+type currentUser struct{}
 
-func (thisUser) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
+func (currentUser) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, program, args...)
 }
-func (thisUser) MakeDir(dir string) error { return os.Mkdir(dir, 0o755) }
-func (thisUser) Remove(dir string) error  { return os.RemoveAll(dir) }
+
+func (currentUser) MakeDir(dir string) error { return os.Mkdir(dir, 0o755) }
+
+func (currentUser) Remove(dir string) error { return os.RemoveAll(dir) }
 
 func (f *fetcher) download(ctx context.Context, dir string, files map[string]client.AssetFile) error {
 	d, err := download.Open(dir, true, f.c)
@@ -242,7 +246,7 @@ func (f *fetcher) download(ctx context.Context, dir string, files map[string]cli
 // needsBatches reports whether the step is a finished batch, or has called batches.
 func (f *fetcher) needsBatches(ctx context.Context) bool {
 	if f.step.Items > 0 {
-		return failureOf(f.step) == nil
+		return runview.Failure(f.step) == nil
 	}
 	doc, err := f.c.Run(ctx, f.workspace, f.run)
 	return err == nil && slices.ContainsFunc(f.ran.Children, func(c client.Child) bool {
@@ -289,18 +293,18 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 	}
 	delete(blobs, "")
 	if slices.ContainsFunc(all, func(v client.ExactValue) bool { return v.Masked }) {
-		f.differs("some values have *** in place of a secret")
+		f.addDifference("some values have *** in place of a secret")
 	}
 	switch calls := len(doc.Value.Calls); {
 	case f.step.Items > 0 && len(doc.Value.Batches) > 0:
-		f.differs("it is a batch: only its items that have not succeeded run on this machine")
+		f.addDifference("it is a batch: only its items that have not succeeded run on this machine")
 	case len(doc.Value.Batches) > 0:
-		f.differs("%d of its calls and the items that have succeeded in batches give their recorded results, and all others run on this machine", calls)
+		f.addDifference("%d of its calls and the items that have succeeded in batches give their recorded results, and all others run on this machine", calls)
 	case len(f.ran.Children) > calls || doc.Value.Cut:
-		f.differs("%d of its calls give their recorded results, and all others run on this machine", calls)
+		f.addDifference("%d of its calls give their recorded results, and all others run on this machine", calls)
 	}
 	if len(f.step.Checkpoints) > 0 {
-		f.differs("it begins without its checkpoints")
+		f.addDifference("it begins without its checkpoints")
 	}
-	return errors.Join(f.download(ctx, f.own("blobs"), blobs), jsonfile.Write(f.own("values.json"), json.RawMessage(doc.Raw)), jsonfile.Write(f.own("assets.json"), assets))
+	return errors.Join(f.download(ctx, f.metaPath("blobs"), blobs), jsonfile.Write(f.metaPath("values.json"), json.RawMessage(doc.Raw)), jsonfile.Write(f.metaPath("assets.json"), assets))
 }

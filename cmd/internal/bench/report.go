@@ -1,0 +1,105 @@
+package bench
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+)
+
+// Report is the JSON form.
+type Report struct {
+	Version  string          `json:"version"`
+	Nodes    int             `json:"nodes"`
+	Slots    int             `json:"slots"`
+	StartMS  float64         `json:"startMs,omitempty"` // until the first node answers
+	ReadyMS  float64         `json:"readyMs,omitempty"` // until all serve the module
+	Baseline Baseline        `json:"baseline"`
+	Figures  []Figure        `json:"workloads"`
+	Idle     *Memory         `json:"memoryIdle,omitempty"`
+	After    *Memory         `json:"memoryAfter,omitempty"`
+	Stages   []Stage         `json:"trace,omitempty"`
+	names    map[string]bool // of the workloads asked for
+}
+
+// thresholds are gate and goal by a figure's name, or its beginning, for one node and for three.
+var thresholds = map[string]map[int][2]float64{
+	"W1":        {1: {10, 5}, 3: {18, 9}},
+	"W2":        {1: {4, 2}, 3: {8, 4}},
+	"W3":        {1: {350, 800}, 3: {250, 450}},
+	"W4":        {1: {150, 300}, 3: {100, 180}},
+	"W2 reused": {1: {4, 3}, 3: {8, 4}},
+	"W3 reused": {1: {800, 1500}, 3: {450, 800}},
+	"W6":        {1: {1.1, 1}, 3: {1.1, 1}},
+}
+
+func formatNumber(x float64) string { return strconv.FormatFloat(x, 'f', -1, 64) }
+
+func resultRows(r *Report) [][]string {
+	rows := [][]string{{"Workload", "Measured", "p90", "p99", "Gate", "Goal", "What"}}
+	for _, f := range r.Figures {
+		gate, goal := "-", "-"
+		targets := thresholds[f.Name[:2]]
+		if kind := f.Name[:min(len(f.Name), 9)]; thresholds[kind] != nil {
+			targets = thresholds[kind]
+		}
+		if t, ok := targets[r.Nodes]; ok {
+			gate, goal = formatNumber(t[0]), formatNumber(t[1])
+			switch met := func(x float64) bool { return f.Higher && f.Value >= x || !f.Higher && f.Value <= x }; {
+			case met(t[1]):
+				goal += " (met)"
+			case met(t[0]):
+				gate += " (met)"
+			}
+		}
+		rows = append(rows, []string{f.Name, formatNumber(f.Value) + " " + f.Unit, formatOptional(f.P90), formatOptional(f.P99), gate, goal, f.What})
+	}
+	return rows
+}
+
+func formatOptional(x float64) string {
+	if x == 0 {
+		return "-"
+	}
+	return formatNumber(x)
+}
+
+func formatMemory(m *Memory) string {
+	var nodes []string
+	for _, n := range m.Nodes {
+		nodes = append(nodes, formatNumber(n))
+	}
+	return fmt.Sprintf("nodes %s MiB, %d processes below %s MiB", strings.Join(nodes, " "), m.Children, formatNumber(m.PythonMB))
+}
+
+// Print writes the report as text to w, calling table to print each table.
+func (r *Report) Print(w io.Writer, table func(rows [][]string) error) error {
+	b := r.Baseline
+	fmt.Fprintf(w, "coflux %s, %s, %d slots, %d CPUs, Python %s\n", r.Version, human.Count(r.Nodes, "node"), r.Slots, b.CPUs, b.Python)
+	fmt.Fprintf(w, "This machine: Python forks and exits in %s ms (%s/s), starts in %s ms; fdatasync %s ms (p99 %s ms)\n",
+		formatNumber(b.ForkMS), formatNumber(b.ForkRate), formatNumber(b.StartMS), formatNumber(b.FdatasyncMS), formatNumber(b.Fdatasync99))
+	if b.Load > float64(b.CPUs)/2 {
+		fmt.Fprintf(w, "The machine was busy before (load %s): the figures are worse than it can do\n", formatNumber(b.Load))
+	}
+	if r.StartMS > 0 {
+		fmt.Fprintf(w, "Started: every node answers after %s ms, all serve the module after %s ms\n", formatNumber(r.StartMS), formatNumber(r.ReadyMS))
+	}
+	fmt.Fprintln(w)
+	if err := table(resultRows(r)); err != nil {
+		return err
+	}
+	if r.Idle != nil && r.After != nil {
+		fmt.Fprintf(w, "\nW5 memory       idle: %s; after: %s; peak of a node %s MiB\n", formatMemory(r.Idle), formatMemory(r.After), formatNumber(r.After.PeakNode))
+	}
+	if len(r.Stages) > 0 {
+		fmt.Fprintln(w, "\nOne child call, medians:")
+		rows := [][]string{{"Stage", "ms after the one before", "ms since the first", "Measured"}}
+		for _, s := range r.Stages {
+			rows = append(rows, []string{s.Name, formatNumber(s.SinceMS), formatNumber(s.AtMS), strconv.Itoa(s.Measured)})
+		}
+		return table(rows)
+	}
+	return nil
+}

@@ -1,0 +1,163 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/localmesh"
+	"github.com/coflux-mesh/coflux/cmd/internal/version"
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// totalSlots is the number of slots of the whole mesh.
+const totalSlots = 8
+
+// Runner runs workloads, and collects the results in a report.
+type Runner struct {
+	Nodes              int      // to start on this machine
+	Workloads          []string // empty for the default set
+	Python             string
+	Queued             int // runs in the backlog of W6
+	Trace              bool
+	Workspace, Project string // of the nodes that are started
+	Progress           func(string)
+}
+
+// How long local nodes may take to become ready, and to drain when they stop.
+const (
+	readyTimeout = 60 * time.Second
+	drainTimeout = 10 * time.Second
+)
+
+// NewReport starts a report for the named workloads by measuring this machine, using dir for
+// temporary files.
+func (o *Runner) NewReport(ctx context.Context, dir string, names []string) (report *Report, err error) {
+	report = &Report{Version: version.String(), Nodes: o.Nodes, Slots: totalSlots, names: map[string]bool{}}
+	for _, n := range names {
+		report.names[n] = true
+	}
+	report.Baseline, err = MeasureBaseline(ctx, o.Python, dir, runtime.NumCPU())
+	return report, err
+}
+
+// MeasureRemote measures a running mesh.
+func (o *Runner) MeasureRemote(ctx context.Context, c *client.Client, workspace string, names []string, report *Report) error {
+	doc, err := c.Nodes(ctx)
+	if err != nil {
+		return fmt.Errorf("failed to list nodes: %w", err)
+	}
+	report.Nodes, report.Slots = len(doc.Value.Nodes), 0
+	clients := []*client.Client{c}
+	for _, n := range doc.Value.Nodes {
+		if n.Slots != nil {
+			report.Slots += *n.Slots
+		}
+		if !n.Self && n.State == "alive" {
+			clients = append(clients, c.At(n.HTTP))
+		}
+	}
+	b := &Bench{Clients: clients, Workspace: workspace, Queued: o.Queued, Progress: o.Progress}
+	if err := b.Check(ctx); err != nil {
+		if errors.Is(err, ErrNoModule) {
+			return clierr.WithHint(err, "'coflux bench --print-module > "+Module+".py' beside the modules of each node, and --repo "+Module)
+		}
+		return err
+	}
+	return o.measure(ctx, b, names, report)
+}
+
+// MeasureLocal starts nodes, measures and stops them. W6 has a second mesh to compare with.
+func (o *Runner) MeasureLocal(ctx context.Context, dir string, names []string, report *Report) (err error) {
+	if err := WriteModule(dir); err != nil {
+		return err
+	}
+	b, stop, err := o.start(ctx, dir, report)
+	defer func() { err = cmp.Or(err, stop()) }()
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "w6") }) {
+		beside, stop, err := o.start(ctx, dir, &Report{})
+		defer func() { _ = stop() }() // an error of it changes nothing that was measured
+		if err != nil {
+			return err
+		}
+		b.Beside = beside
+	}
+	return o.measure(ctx, b, names, report)
+}
+
+// start starts a mesh to measure; stop is to be called in any case.
+func (o *Runner) start(ctx context.Context, dir string, report *Report) (b *Bench, stop func() error, err error) {
+	slots := (totalSlots + o.Nodes - 1) / max(o.Nodes, 1)
+	report.Slots = slots * o.Nodes
+	start := time.Now()
+	mesh, err := localmesh.Start(localmesh.Config{
+		Nodes: o.Nodes, Repos: []string{Module}, Required: []string{Module}, Path: []string{dir}, Python: o.Python, Concurrency: slots,
+		Workspace: o.Workspace, Project: o.Project, Drain: drainTimeout, Progress: o.Progress,
+	})
+	if err != nil {
+		return nil, func() error { return nil }, err
+	}
+	stop = func() error {
+		stopping, cancel := context.WithTimeout(context.Background(), drainTimeout+10*time.Second)
+		defer cancel()
+		return mesh.Stop(stopping, false)
+	}
+	if err := mesh.Answering(ctx, readyTimeout); err != nil {
+		return nil, stop, err
+	}
+	report.StartMS = float64(time.Since(start).Milliseconds())
+	if err := mesh.Ready(ctx, readyTimeout); err != nil {
+		return nil, stop, err
+	}
+	report.ReadyMS = float64(time.Since(start).Milliseconds())
+	b = &Bench{Queued: o.Queued, Progress: o.Progress}
+	if b.Workspace, err = mesh.WorkspaceID(ctx); err != nil {
+		return nil, stop, err
+	}
+	for _, n := range mesh.Nodes {
+		c := *n.Client
+		c.DialPatience = 0
+		b.Clients, b.PIDs = append(b.Clients, &c), append(b.PIDs, n.PID())
+	}
+	return b, stop, nil
+}
+
+func (o *Runner) measure(ctx context.Context, b *Bench, names []string, report *Report) error {
+	memory := func() (*Memory, error) {
+		if len(b.PIDs) == 0 || !report.names["w5"] {
+			return nil, nil
+		}
+		m, err := MeasureMemory(b.PIDs)
+		return &m, err
+	}
+	var err error
+	if report.Idle, err = memory(); err != nil {
+		return err
+	}
+	for _, name := range names {
+		if name == "w5" {
+			continue
+		}
+		f, err := b.Run(ctx, name)
+		if err != nil {
+			return err
+		}
+		report.Figures = append(report.Figures, f...)
+	}
+	if report.After, err = memory(); err != nil {
+		return err
+	}
+	if o.Trace {
+		report.Stages, err = b.Trace(ctx)
+	}
+	return err
+}

@@ -1,0 +1,21 @@
+package deploy
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/code/environment"
+)
+
+// Packages are chosen for the nodes that will install them, and no other node of the mesh can hold a deployment up.
+func TestWhichNodesNeedPackages(t *testing.T) {
+	t.Parallel()
+	got := installers([]client.Node{
+		{Python: "3.12.1", Platform: "x86_64 musl", Workspace: "default", State: "alive"}, {Python: "3.8.1", Workspace: "old", State: "alive"},
+		{Python: "3.9.1", State: "alive"}, {Workspace: "default", State: "alive"}, {Python: "3.10.1", Workspace: "default", State: "gone"},
+	}, "default")
+	if want := []environment.Target{{Python: "3.12.1", Platform: "x86_64 musl"}}; !reflect.DeepEqual(got, want) {
+		t.Errorf("packages are chosen for %v, want %v", got, want)
+	}
+}

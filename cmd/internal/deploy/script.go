@@ -1,0 +1,69 @@
+package deploy
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/code/bundle"
+	"github.com/coflux-mesh/coflux/node/code/environment"
+)
+
+var (
+	moduleName   = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+	withWorkflow = regexp.MustCompile(`(\w+\.py)[:/](\w+)$`)
+)
+
+// ReadScript packs a single file.
+func ReadScript(file string) (*Project, error) {
+	file, err := filepath.Abs(file)
+	if err != nil {
+		return nil, err
+	}
+	dir, base := filepath.Split(file)
+	if parts := withWorkflow.FindStringSubmatch(file); parts != nil {
+		return nil, fmt.Errorf("%s is no file: name the workflow after it, as in '%s %s'", parts[0], parts[1], parts[2])
+	}
+	name, isPython := strings.CutSuffix(base, ".py")
+	if !isPython || !moduleName.MatchString(name) {
+		return nil, fmt.Errorf("%s cannot be imported: call the file like a name in Python, for example report.py", base)
+	}
+	p := &Project{Dir: dir, Name: name, Modules: []string{name}, single: true}
+	if p.packages, err = environment.FindInScript(dir, base); err != nil {
+		return nil, err
+	}
+	p.Bundle, err = bundle.Pack(dir, bundle.Options{Only: []string{base}})
+	return p, err
+}
+
+var noModule = regexp.MustCompile(`No module named '(\w+)`)
+
+// ExplainMissingModule says how to send a module that lies beside a single file, if the file cannot be imported without it.
+func (p *Project) ExplainMissingModule(err error) error {
+	found := noModule.FindStringSubmatch(err.Error())
+	if found == nil {
+		return err
+	}
+	for _, beside := range []string{found[1] + ".py", found[1]} {
+		if _, no := os.Stat(filepath.Join(p.Dir, beside)); no == nil {
+			return clierr.WithHint(err, fmt.Sprintf("'coflux run' sends one file alone. %s lies beside it: send both with 'coflux deploy %s', and start the workflow with 'coflux submit %s/WORKFLOW'", beside, human.ShortPath(p.Dir), p.Name))
+		}
+	}
+	return err
+}
+
+// checkDisplaced tells whether a single file would take the place of a project that is called like it.
+func (p *Project) checkDisplaced(d client.Deployment) error {
+	for _, module := range d.Modules {
+		if p.single && module != p.Name {
+			return clierr.WithHint(fmt.Errorf("the deployment %s has other modules, such as %s, which %s.py would take the place of", p.Name, module, p.Name),
+				"give the file another name. --replace has new runs do without those modules")
+		}
+	}
+	return nil
+}

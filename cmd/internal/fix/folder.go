@@ -1,0 +1,150 @@
+// Package fix manages the local folder of 'coflux fix': the code, packages and arguments of a failed
+// step, and the result of running it on this machine.
+package fix
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
+	"github.com/coflux-mesh/coflux/cmd/internal/jsonfile"
+	"github.com/coflux-mesh/coflux/node/code/bundle"
+)
+
+// Project packs the code. Files that were fetched stay in it, although .gitignore may name them.
+func (f *Folder) Project() (*deploy.Project, error) {
+	if f.Script {
+		return deploy.ReadScript(filepath.Join(f.CodeDir(), f.Modules[0]+".py"))
+	}
+	const most = 1 << 40 // it was accepted before
+	p, err := deploy.ReadProject(f.CodeDir(), f.Deployment, most)
+	if err != nil {
+		return nil, err
+	}
+	files := slices.Clone(p.Bundle.Files)
+	for name := range f.Files {
+		if _, err := os.Lstat(filepath.Join(f.CodeDir(), name)); err == nil {
+			files = append(files, name)
+		}
+	}
+	slices.Sort(files)
+	p.Bundle, err = bundle.Pack(f.CodeDir(), bundle.Options{Only: slices.Compact(files), MaxSize: most})
+	return p, err
+}
+
+// What is in the folder of 'coflux fix'. The package coflux reads it in _runtime/_fix.py.
+const (
+	DebugScript = "debug.py"
+	codeDir     = "code"
+	// metaDir has metaFile, the values of the step, their blobs, the environment and the package coflux.
+	metaDir  = ".coflux"
+	metaFile = "bench.json"
+)
+
+// Folder is a folder into which a step was fetched.
+type Folder struct {
+	Dir string `json:"-"`
+	// Word is how the user has named the step, and Step its id.
+	Word      string `json:"word"`
+	Step      string `json:"step"`
+	Workspace string `json:"workspace"`
+	Python    string `json:"python"`
+	HashSeed  int64  `json:"hashSeed,omitempty"` // the PYTHONHASHSEED of the mesh; 0 if unknown
+	// Code is where the project is, and Path where its modules are. They are relative to the folder if the code was fetched.
+	Code string   `json:"code"`
+	Path []string `json:"path"`
+	// Deployment is "" if the nodes have the code by themselves. Bundle is the one on which the folder is based, and Files has the digests of its files.
+	Deployment  string            `json:"deployment"`
+	Script      bool              `json:"script"`
+	Modules     []string          `json:"modules"`
+	Bundle      string            `json:"bundle"`
+	Files       map[string]string `json:"files"`
+	Differences []string          `json:"differences"`
+}
+
+func folderName(word string) string { return "fix-" + strings.ReplaceAll(word, ":", "-") }
+
+// Find gives the folder of a step in a directory, or the one that the directory is in; nil if there is none.
+func Find(dir, word string) (*Folder, error) {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return nil, err
+	}
+	if word != "" {
+		if b, err := readFolder(filepath.Join(dir, folderName(word))); b != nil || err != nil {
+			return b, err
+		}
+	}
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if !strings.HasPrefix(filepath.Base(dir), "fix-") {
+			continue
+		}
+		if b, err := readFolder(dir); err != nil || b != nil && (word == "" || word == b.Word) {
+			return b, err
+		}
+	}
+	return nil, nil
+}
+
+func readFolder(dir string) (*Folder, error) {
+	file := filepath.Join(dir, metaDir, metaFile)
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	b := &Folder{Dir: dir}
+	if err == nil {
+		err = json.Unmarshal(text, b)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", file, err)
+	}
+	return b, nil
+}
+
+func (f *Folder) metaPath(names ...string) string {
+	return filepath.Join(append([]string{f.Dir, metaDir}, names...)...)
+}
+
+// CodeDir returns the absolute path of the project.
+func (f *Folder) CodeDir() string {
+	if filepath.IsAbs(f.Code) {
+		return f.Code
+	}
+	return filepath.Join(f.Dir, f.Code)
+}
+
+// Save writes the folder's metadata.
+func (f *Folder) Save() error { return jsonfile.Write(f.metaPath(metaFile), f) }
+
+// Digests tell the contents of files apart. Of a link, the target counts.
+func Digests(dir string, names []string) (map[string]string, error) {
+	all := map[string]string{}
+	for _, name := range names {
+		path := filepath.Join(dir, name)
+		if target, err := os.Readlink(path); err == nil {
+			all[name] = target
+			continue
+		}
+		file, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		sum := sha256.New()
+		_, err = io.Copy(sum, file)
+		if err = errors.Join(err, file.Close()); err != nil {
+			return nil, err
+		}
+		all[name] = hex.EncodeToString(sum.Sum(nil))
+	}
+	return all, nil
+}
