@@ -66,11 +66,11 @@ func (a *app) client() (*client.Client, error) {
 	if only := a.saved.workspaceOf(token); only != "" && !a.opts.workspaceSet {
 		a.opts.workspace = only
 	}
-	a.asked = a.clientOf(token, bases...)
+	a.asked = a.newClient(token, bases...)
 	return a.asked, nil
 }
 
-func (a *app) clientOf(token string, bases ...string) *client.Client {
+func (a *app) newClient(token string, bases ...string) *client.Client {
 	base := bases[0]
 	c := &client.Client{
 		Base: base, Mesh: client.NewMesh(bases...), Project: a.opts.project, Token: token,
@@ -141,7 +141,7 @@ func (a *app) workspaceID(ctx context.Context, c *client.Client) (string, error)
 		return "", errors.New("the workspace's name is empty: set --workspace, COFLUX_WORKSPACE or workspace in the configuration file")
 	}
 	id, w, err := findWorkspace(ctx, c, a.opts.workspace)
-	if a.paused = pauseText(w); a.paused != "" {
+	if a.paused = formatWorkspacePause(w); a.paused != "" {
 		a.paused = fmt.Sprintf("The workspace %s is %s: nothing new starts until 'coflux workspaces resume'.", w.Name, a.paused)
 	}
 	return id, err

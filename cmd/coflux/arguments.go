@@ -11,9 +11,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/schema"
 )
 
-// typedText is the JSON text of a value as it is typed on a command line.
-func typedText(typed string, p client.Parameter) (string, error) {
-	return schema.Typed(typed, string(p.Schema), annotationOf(p))
+// parseArgument is the JSON text of a value as it is typed on a command line.
+func parseArgument(typed string, p client.Parameter) (string, error) {
+	return schema.Typed(typed, string(p.Schema), typeAnnotation(p))
 }
 
 // positionalArguments are the JSON texts of arguments in the order of the parameters.
@@ -24,7 +24,7 @@ func positionalArguments(given []string, parameters []client.Parameter) ([]strin
 		if i < len(parameters) {
 			parameter = parameters[i]
 		}
-		text, err := typedText(arg, parameter)
+		text, err := parseArgument(arg, parameter)
 		if err != nil {
 			return nil, notJSON(fmt.Sprintf("argument %d", i+1), fmt.Sprintf("arguments.%d", i), arg, err)
 		}
@@ -39,12 +39,12 @@ func namedArguments(given []string, parameters []client.Parameter) (map[string]s
 	for _, p := range parameters {
 		byName[p.Name] = p
 	}
-	named, err := namedTexts(given)
+	named, err := parseNamedArguments(given)
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(named)) {
-		text, err := typedText(named[name], byName[name])
+		text, err := parseArgument(named[name], byName[name])
 		if err != nil {
 			return nil, notJSON("the argument "+name, "namedArguments."+name, named[name], err)
 		}
@@ -53,8 +53,8 @@ func namedArguments(given []string, parameters []client.Parameter) (map[string]s
 	return named, nil
 }
 
-// namedTexts splits NAME=VALUE.
-func namedTexts(given []string) (map[string]string, error) {
+// parseNamedArguments splits NAME=VALUE.
+func parseNamedArguments(given []string) (map[string]string, error) {
 	named := map[string]string{}
 	for _, arg := range given {
 		name, value, ok := strings.Cut(arg, "=")
@@ -66,7 +66,7 @@ func namedTexts(given []string) (map[string]string, error) {
 	return named, nil
 }
 
-func annotationOf(p client.Parameter) string {
+func typeAnnotation(p client.Parameter) string {
 	if p.Annotation == nil {
 		return ""
 	}

@@ -22,7 +22,7 @@ func TestTypedArgumentsFollowTheSchema(t *testing.T) {
 		{`{"type":"string","format":"date"}`, "20261331", `20261331`}, {`{"type":"integer"}`, "20261231", `20261231`},
 		{`{"properties":{"a":{"title":"x"}}}`, `{"a":1.10}`, `{"a":1.10}`}, {`{"properties":{"a":{"title":"x"}}}`, "{'a': 1}", ""},
 	} {
-		got, err := typedText(c.typed, client.Parameter{Name: "x", Schema: json.RawMessage(c.schema)})
+		got, err := parseArgument(c.typed, client.Parameter{Name: "x", Schema: json.RawMessage(c.schema)})
 		if got != c.want || (err != nil) != (c.want == "") {
 			t.Errorf("%s for %s: %s, %v, want %s", c.typed, c.schema, got, err, c.want)
 		}

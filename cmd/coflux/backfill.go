@@ -58,7 +58,7 @@ func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error 
 		return err
 	}
 	r := client.ScheduleRequest{}
-	if r.Module, r.Target, err = a.workflowOf(ctx, args[0]); err != nil {
+	if r.Module, r.Target, err = a.resolveWorkflow(ctx, args[0]); err != nil {
 		return err
 	}
 	c, workspace, err := a.workspace(ctx)
@@ -99,7 +99,7 @@ func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error 
 		r.Options["priority"] = o.priority
 	}
 	if len(o.labels) > 0 {
-		if r.Options["labels"], err = labelsOf(o.labels); err != nil {
+		if r.Options["labels"], err = parseLabels(o.labels); err != nil {
 			return err
 		}
 	}
@@ -145,7 +145,7 @@ func backfill(ctx context.Context, c *client.Client, r client.ScheduleRequest) (
 	case s.Each == nil:
 		return nil, fmt.Errorf("%s is no backfill: choose another --name", r.Name)
 	case s.Paused:
-		return nil, clierr.WithHint(fmt.Errorf("backfill %s is %s", r.Name, nextText(s)), "to go on: coflux schedules resume "+r.Name)
+		return nil, clierr.WithHint(fmt.Errorf("backfill %s is %s", r.Name, formatNextRun(s)), "to go on: coflux schedules resume "+r.Name)
 	}
 	return s.Each, nil
 }
@@ -161,7 +161,7 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 		if err != nil {
 			return err
 		}
-		text, over := eachText(e), e.Done+len(e.Failed) == e.Total
+		text, over := formatBackfill(e), e.Done+len(e.Failed) == e.Total
 		switch {
 		case a.json() && over:
 			return a.printJSONValue(e)
@@ -185,8 +185,8 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 	}
 }
 
-// eachText is how far a backfill is.
-func eachText(e *client.Each) string {
+// formatBackfill is how far a backfill is.
+func formatBackfill(e *client.Each) string {
 	text := fmt.Sprintf("%d of %d done", e.Done, e.Total)
 	if e.Running > 0 {
 		text += fmt.Sprintf(", %d running", e.Running)

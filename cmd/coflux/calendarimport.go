@@ -132,7 +132,7 @@ func (o *calendarsImportOptions) run(ctx context.Context, a *app, args []string)
 func importedRows(days []importedDay) [][]string {
 	rows := [][]string{{"Date", "Day", "Is", "Kind", "Name"}}
 	for _, day := range days {
-		rows = append(rows, []string{day.Date, weekdayOf(day.CalendarDay), freeOrWorking(day.CalendarDay), cmp.Or(day.Kind, "-"), day.Name})
+		rows = append(rows, []string{day.Date, weekdayName(day.CalendarDay), freeOrWorking(day.CalendarDay), cmp.Or(day.Kind, "-"), day.Name})
 	}
 	return rows
 }

@@ -44,7 +44,7 @@ func listCalendars(ctx context.Context, a *app, _ []string) error {
 	rows := [][]string{{"Name", "Country", "Weekend", "Known until", "Next holiday"}}
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
 		c := doc.Value[name]
-		rows = append(rows, []string{name, cmp.Or(c.Country, "-"), weekendText(c), cmp.Or(c.Until, "-"), cmp.Or(c.Problem, nextHoliday(c), "-")})
+		rows = append(rows, []string{name, cmp.Or(c.Country, "-"), formatWeekend(c), cmp.Or(c.Until, "-"), cmp.Or(c.Problem, nextHoliday(c), "-")})
 	}
 	return a.table(rows)
 }
@@ -60,7 +60,7 @@ func getCalendars(ctx context.Context, a *app, year int) (doc client.Document[ma
 	return doc, nil
 }
 
-func weekendText(c client.Calendar) string { return cmp.Or(strings.Join(c.Weekend, ", "), "none") }
+func formatWeekend(c client.Calendar) string { return cmp.Or(strings.Join(c.Weekend, ", "), "none") }
 
 func nextHoliday(c client.Calendar) string {
 	for _, day := range c.Days {
@@ -94,9 +94,9 @@ func inspectCalendar(ctx context.Context, a *app, args []string) (err error) {
 		}
 		return a.printJSON(all[args[0]])
 	}
-	rows := [][]string{{"Country", strings.TrimSpace(c.Country + " " + c.CountryName)}, {"Weekend", weekendText(c)}, {"Files", strings.Join(c.Files, ", ")},
+	rows := [][]string{{"Country", strings.TrimSpace(c.Country + " " + c.CountryName)}, {"Weekend", formatWeekend(c)}, {"Files", strings.Join(c.Files, ", ")},
 		{"Known until", c.Until}, {"Changed by", c.ChangedBy}, {"Problem", c.Problem}}
-	if err := a.facts(slices.DeleteFunc(rows, func(row []string) bool { return row[1] == "" })); err != nil {
+	if err := a.printFields(slices.DeleteFunc(rows, func(row []string) bool { return row[1] == "" })); err != nil {
 		return err
 	}
 	if c.Until != "" && strconv.Itoa(year) > c.Until[:4] {
@@ -108,12 +108,12 @@ func inspectCalendar(ctx context.Context, a *app, args []string) (err error) {
 	fmt.Fprintln(a.stdout)
 	rows = [][]string{{"Date", "Day", "Is", "From", "Name"}}
 	for _, day := range c.Days {
-		rows = append(rows, []string{day.Date, weekdayOf(day), freeOrWorking(day), day.From, day.Name})
+		rows = append(rows, []string{day.Date, weekdayName(day), freeOrWorking(day), day.From, day.Name})
 	}
 	return a.table(rows)
 }
 
-func weekdayOf(day client.CalendarDay) string {
+func weekdayName(day client.CalendarDay) string {
 	date, _ := time.Parse(time.DateOnly, day.Date) // it was formatted that way
 	return date.Format("Mon")
 }
@@ -154,7 +154,7 @@ func (o *calendarsSetOptions) run(ctx context.Context, a *app, args []string) er
 	var days []client.CalendarDay
 	for i, text := range slices.Concat(o.free, o.working) {
 		given, name, _ := strings.Cut(text, "=")
-		dates, err := datesOf(given)
+		dates, err := parseDates(given)
 		if err != nil {
 			return err
 		}
@@ -164,7 +164,7 @@ func (o *calendarsSetOptions) run(ctx context.Context, a *app, args []string) er
 	}
 	var forget []string
 	for _, text := range o.forget {
-		dates, err := datesOf(text)
+		dates, err := parseDates(text)
 		if err != nil {
 			dates = []string{text} // a file
 		}
@@ -183,15 +183,15 @@ func (o *calendarsSetOptions) run(ctx context.Context, a *app, args []string) er
 			a.say("%s has only the holidays of the whole country. 'coflux calendars countries %[1]s' lists its regions, which may have more.", c.Country)
 		}
 		if !o.flags.Changed("weekend") && !slices.Equal(c.Weekend, []string{"sat", "sun"}) {
-			a.say("The weekend of this calendar is: %s. If you work Monday to Friday, add --weekend sat,sun.", weekendText(c))
+			a.say("The weekend of this calendar is: %s. If you work Monday to Friday, add --weekend sat,sun.", formatWeekend(c))
 		}
 	}
 	_, err = fmt.Fprintf(a.stdout, "Saved calendar '%s'.%s\n", printable(args[0]), calendarSummary(c))
 	return err
 }
 
-// datesOf writes out a day or a range of days. A range of every year may go across New Year.
-func datesOf(text string) (dates []string, err error) {
+// parseDates writes out a day or a range of days. A range of every year may go across New Year.
+func parseDates(text string) (dates []string, err error) {
 	first, last, _ := strings.Cut(strings.TrimSpace(text), "..")
 	layout, year := time.DateOnly, ""
 	if strings.Count(first, "-") == 1 {

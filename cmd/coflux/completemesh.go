@@ -195,7 +195,7 @@ func readParameters(ctx context.Context, c *completer, from *client.Client, work
 	}
 	i := max(strings.LastIndexByte(c.args[0], '/'), 0)
 	for _, p := range doc.Value[c.args[0][:i]][strings.TrimPrefix(c.args[0][i:], "/")].Parameters {
-		meaning := annotationOf(p)
+		meaning := typeAnnotation(p)
 		if p.Default != nil {
 			meaning += " = " + *p.Default
 		}

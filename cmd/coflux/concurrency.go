@@ -32,19 +32,19 @@ func listLimits(ctx context.Context, a *app, c *client.Client, id string, _ []st
 	rows := [][]string{{"Name", "Limit", "Running", "Waiting", "In the code", "Set"}}
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
 		l, set := doc.Value[name], "-"
-		limit := boundText(l.Limit, l.Rate)
+		limit := formatLimit(l.Limit, l.Rate)
 		if strings.Contains(name, "{") {
 			limit += " each"
 		}
 		if l.Set != nil {
-			set = boundText(l.Set.Limit, l.Set.Rate)
+			set = formatLimit(l.Set.Limit, l.Set.Rate)
 			if l.Set.SetBy != nil {
 				set += " by " + *l.Set.SetBy
 			}
 		}
 		var declared []string
 		for _, d := range l.Declared {
-			declared = append(declared, fmt.Sprintf("%s (%s/%s)", boundText(d.Limit, d.Rate), d.Module, d.Target))
+			declared = append(declared, fmt.Sprintf("%s (%s/%s)", formatLimit(d.Limit, d.Rate), d.Module, d.Target))
 		}
 		if len(declared) == 0 {
 			declared = []string{"-"}
@@ -54,8 +54,8 @@ func listLimits(ctx context.Context, a *app, c *client.Client, id string, _ []st
 	return a.printList(doc.Raw, rows, `No limits found. Tasks declare them: @task(concurrency={"warehouse": 3}).`)
 }
 
-// boundText is how many may run at once, and start in a time.
-func boundText(limit *int, rate *string) string {
+// formatLimit is how many may run at once, and start in a time.
+func formatLimit(limit *int, rate *string) string {
 	var parts []string
 	if limit != nil {
 		parts = append(parts, strconv.Itoa(*limit))

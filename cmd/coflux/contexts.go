@@ -127,7 +127,7 @@ func login(ctx context.Context, a *app, args []string) error {
 	if _, err := trust.ParseToken(trust.APIPrefix, text); err != nil {
 		return clierr.WithHint(fmt.Errorf("this token cannot be used: %w", err), "an administrator of the mesh makes one with 'coflux tokens create'; copy it as a whole")
 	}
-	c := a.clientOf(text, base)
+	c := a.newClient(text, base)
 	doc, err := c.Discover(ctx)
 	if err != nil {
 		err = fmt.Errorf("the login failed, and nothing was saved: %w", err)

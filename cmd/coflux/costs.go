@@ -90,10 +90,10 @@ func costRows(doc client.Costs) [][]string {
 		rows[0] = append(rows[0], "Out of memory")
 	}
 	add := func(name string, c client.Cost) {
-		row := []string{name, strconv.Itoa(c.Runs), cpuText(c.CPUMs), fmt.Sprintf("%.0f%%", 100*float64(c.CPUMs)/float64(max(1, doc.Total.CPUMs))), cpuText(c.CPUMsMedian) + trendText(c.CPUTrend), "-", "-",
+		row := []string{name, strconv.Itoa(c.Runs), formatCPUTime(c.CPUMs), fmt.Sprintf("%.0f%%", 100*float64(c.CPUMs)/float64(max(1, doc.Total.CPUMs))), formatCPUTime(c.CPUMsMedian) + formatTrend(c.CPUTrend), "-", "-",
 			human.FormatSize(float64(c.ReadBytes)), human.FormatSize(float64(c.WrittenBytes))}
 		if c.MemoryHighest > 0 {
-			row[5], row[6] = human.FormatSize(float64(c.MemoryMedian))+trendText(c.MemoryTrend), human.FormatSize(float64(c.MemoryHighest))
+			row[5], row[6] = human.FormatSize(float64(c.MemoryMedian))+formatTrend(c.MemoryTrend), human.FormatSize(float64(c.MemoryHighest))
 			if !c.Exact {
 				row[6] = "≥" + row[6]
 			}
@@ -110,10 +110,10 @@ func costRows(doc client.Costs) [][]string {
 	return rows
 }
 
-func cpuText(ms int64) string { return human.FormatElapsed(time.Duration(ms) * time.Millisecond) }
+func formatCPUTime(ms int64) string { return human.FormatElapsed(time.Duration(ms) * time.Millisecond) }
 
-// trendText leaves out what is within the usual noise.
-func trendText(percent *int) string {
+// formatTrend leaves out what is within the usual noise.
+func formatTrend(percent *int) string {
 	if percent == nil || max(*percent, -*percent) < 10 {
 		return ""
 	}

@@ -25,9 +25,9 @@ type dataTable struct {
 // shownRows is how many of a list of dicts a terminal gets, as of a DataFrame.
 const shownRows = 100
 
-// printForPeople shows a result on a terminal if JSON would hide what it is: a table, a text of several lines, or a dict that has one of them.
+// printReadable shows a result on a terminal if JSON would hide what it is: a table, a text of several lines, or a dict that has one of them.
 // It says whether it has done so. Programs get every value as JSON.
-func (a *app) printForPeople(ctx context.Context, c *client.Client, head string, r *client.Result) (shown bool, err error) {
+func (a *app) printReadable(ctx context.Context, c *client.Client, head string, r *client.Result) (shown bool, err error) {
 	for r.Result != nil {
 		r = r.Result
 	}
@@ -44,15 +44,15 @@ func (a *app) printForPeople(ctx context.Context, c *client.Client, head string,
 		pairs = []any{"", value}
 	}
 	for i := 1; i < len(pairs); i += 2 {
-		shown = shown || tableOf(writer, pairs[i]) != nil || isLines(pairs[i])
+		shown = shown || asDataTable(writer, pairs[i]) != nil || isLines(pairs[i])
 	}
 	if !shown {
 		return false, nil
 	}
 	fmt.Fprint(a.stdout, head)
 	for i := 0; i < len(pairs) && err == nil; i += 2 {
-		name, part := printable(cellOf(writer, pairs[i])), pairs[i+1]
-		table := tableOf(writer, part)
+		name, part := printable(formatCell(writer, pairs[i])), pairs[i+1]
+		table := asDataTable(writer, part)
 		if table == nil && !isLines(part) {
 			fmt.Fprintf(a.stdout, "%s: %s\n", name, writer.Any(part))
 			continue
@@ -86,16 +86,16 @@ func dictItems(v any) []any {
 	return nil
 }
 
-// cellOf is a text without its quotes, and any other value as JSON.
-func cellOf(r *render.Renderer, v any) string {
+// formatCell is a text without its quotes, and any other value as JSON.
+func formatCell(r *render.Renderer, v any) string {
 	if text, ok := v.(string); ok {
 		return text
 	}
 	return human.OneLine(r.Any(v))
 }
 
-// tableOf gives the table that a value is: a DataFrame, or a list of several dicts with the same keys and nothing nested. It is nil for anything else.
-func tableOf(r *render.Renderer, v any) *dataTable {
+// asDataTable gives the table that a value is: a DataFrame, or a list of several dicts with the same keys and nothing nested. It is nil for anything else.
+func asDataTable(r *render.Renderer, v any) *dataTable {
 	var t *dataTable
 	if m, ok := v.(map[string]any); ok && m["type"] == "ref" {
 		if data, err := json.Marshal(m["table"]); err != nil || json.Unmarshal(data, &t) != nil {
@@ -135,10 +135,10 @@ func tableOf(r *render.Renderer, v any) *dataTable {
 
 // printDataTable shows a table to a person: as many columns as the terminal has room for.
 func (a *app) printDataTable(t *dataTable) error {
-	rows := [][]string{cellTexts(t.Columns)}
+	rows := [][]string{formatCells(t.Columns)}
 	for _, row := range t.Rows {
 		cells := make([]string, len(t.Columns))
-		copy(cells, cellTexts(row))
+		copy(cells, formatCells(row))
 		rows = append(rows, cells)
 	}
 	room, _ := a.size()
@@ -169,7 +169,7 @@ func (a *app) printDataTable(t *dataTable) error {
 	return err
 }
 
-func cellTexts(cells []json.RawMessage) (texts []string) {
+func formatCells(cells []json.RawMessage) (texts []string) {
 	for _, cell := range cells {
 		var text string
 		if json.Unmarshal(cell, &text) != nil {

@@ -30,14 +30,14 @@ func TestResultsOnATerminal(t *testing.T) {
 	} {
 		result := &client.Result{Type: client.ResultCached, Result: &client.Result{Type: client.ResultValue, Value: &client.Value{Type: "raw", Data: json.RawMessage(data)}}}
 		a, stdout, _ := terminalApp(n, 24)
-		if shown, err := a.printForPeople(t.Context(), nil, "", result); err != nil || shown != (want != "") {
+		if shown, err := a.printReadable(t.Context(), nil, "", result); err != nil || shown != (want != "") {
 			t.Errorf("%.80s: shown %v, %v", data, shown, err)
 		}
 		if diff := cmp.Diff(want, plainText(stdout.String())); diff != "" {
 			t.Errorf("%.80s: %s", data, diff)
 		}
 		a.stdoutTTY = false
-		if shown, _ := a.printForPeople(t.Context(), nil, "", result); shown {
+		if shown, _ := a.printReadable(t.Context(), nil, "", result); shown {
 			t.Errorf("%.80s: a pipe does not get JSON", data)
 		}
 	}

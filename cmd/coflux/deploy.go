@@ -130,10 +130,10 @@ func (o *deployOptions) once(ctx context.Context, a *app, dir string) error {
 	return a.printDeployment(d, a.now().Sub(began))
 }
 
-// If there is no terminal, the command says what it waits for after lasting, and repeats that every lastingAgain.
+// If there is no terminal, the command says what it waits for after lasting, and repeats that every reminderInterval.
 const (
-	lasting      = 10 * time.Second
-	lastingAgain = time.Minute
+	firstReminder    = 10 * time.Second
+	reminderInterval = time.Minute
 )
 
 // progress returns a function that shows what the command does now, or nothing if the text is empty. A terminal has one line for it, which each text
@@ -167,7 +167,7 @@ func (a *app) remind(text string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var printing sync.WaitGroup
 	printing.Go(func() {
-		for pause := lasting; wait.Sleep(ctx, pause) == nil; pause = lastingAgain {
+		for pause := firstReminder; wait.Sleep(ctx, pause) == nil; pause = reminderInterval {
 			a.say("waiting: %s", text)
 		}
 	})
@@ -177,8 +177,8 @@ func (a *app) remind(text string) (stop func()) {
 	}
 }
 
-// waitsFor warns of what a target needs and no node has.
-func waitsFor(reason string) string {
+// unmetWarning warns of what a target needs and no node has.
+func unmetWarning(reason string) string {
 	return "warning: " + printable(reason) + ". It waits until such a node joins"
 }
 
@@ -192,7 +192,7 @@ func (a *app) printDeployment(d *deploy.Result, took time.Duration) error {
 		}
 	}
 	for _, reason := range d.Unmet {
-		a.say("%s", waitsFor(reason))
+		a.say("%s", unmetWarning(reason))
 	}
 	if !d.Changed {
 		_, err := fmt.Fprintf(a.stdout, "%s %d is deployed already, on %s\n", d.Name, d.Version, human.Count(ready, "node"))

@@ -49,7 +49,7 @@ func listDeployments(ctx context.Context, a *app, c *client.Client, id string, _
 			}
 		}
 		for _, reason := range d.Unmet {
-			warnings = append(warnings, waitsFor(reason))
+			warnings = append(warnings, unmetWarning(reason))
 		}
 	}
 	if len(warnings) > 0 {
@@ -128,7 +128,7 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 func removeDeployment(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	ended, left, err := schedulesOf(ctx, c, id, args[0])
+	ended, left, err := deploymentSchedules(ctx, c, id, args[0])
 	if err != nil {
 		return err
 	}
@@ -156,8 +156,8 @@ func removeDeployment(ctx context.Context, a *app, c *client.Client, id string, 
 	return nil
 }
 
-// schedulesOf gives the schedules that end with a deployment because they are in its code, and those that were made by hand for its workflows.
-func schedulesOf(ctx context.Context, c *client.Client, workspace, name string) (declared, made []string, err error) {
+// deploymentSchedules gives the schedules that end with a deployment because they are in its code, and those that were made by hand for its workflows.
+func deploymentSchedules(ctx context.Context, c *client.Client, workspace, name string) (declared, made []string, err error) {
 	deployments, err := c.Deployments(ctx, workspace)
 	if err != nil {
 		return nil, nil, err

@@ -156,7 +156,7 @@ func printMesh(ctx context.Context, a *app, talk io.Writer, mesh *localmesh.Mesh
 		for _, info := range doc.Value.Nodes {
 			if info.Name == n.Name {
 				rows = append(rows, []string{"  " + n.Name, "http://" + n.HTTP, info.Role, fmt.Sprintf("pid %d", n.PID()),
-					"slots " + slotsText(info), "modules " + modulesText(info)})
+					"slots " + formatSlots(info), "modules " + formatModules(info)})
 			}
 		}
 	}
@@ -325,10 +325,10 @@ func (a *app) showRun(ctx context.Context, talk io.Writer, c *client.Client, wor
 		a.printFailure(result)
 		return errQuiet
 	}
-	if shown, err := a.printForPeople(ctx, c, "Result:\n", result); shown {
+	if shown, err := a.printReadable(ctx, c, "Result:\n", result); shown {
 		return err
 	}
-	text, err := a.resultText(ctx, c, result)
+	text, err := a.formatResult(ctx, c, result)
 	if err != nil {
 		return err
 	}

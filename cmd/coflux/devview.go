@@ -110,7 +110,7 @@ func (v *devLines) tick(doc *client.Run, now time.Time) {
 
 func (v *devLines) finish(doc *client.Run, _ time.Time) {
 	if err := v.live.output.read(context.Background(), func() { v.output(doc) }); err != nil {
-		fmt.Fprintln(v.out, missingText(v.live.output.query.Run, err))
+		fmt.Fprintln(v.out, missingOutputWarning(v.live.output.query.Run, err))
 	}
 }
 

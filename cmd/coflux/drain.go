@@ -47,7 +47,7 @@ func (o *nodesDrainOptions) run(ctx context.Context, a *app, c *client.Client, a
 			a.say("all nodes are drained now: new runs wait, unless a worker takes them")
 		}
 		if drain.Busy != said {
-			a.note("%s takes no new work until 'coflux nodes back %s'. %s", printable(name), printable(name), busyText(drain))
+			a.note("%s takes no new work until 'coflux nodes back %s'. %s", printable(name), printable(name), formatBusy(drain))
 		}
 		if said = drain.Busy; said == 0 || !o.wait {
 			if a.json() {
@@ -63,7 +63,7 @@ func (o *nodesDrainOptions) run(ctx context.Context, a *app, c *client.Client, a
 	}
 }
 
-func busyText(d client.Drain) string {
+func formatBusy(d client.Drain) string {
 	if d.Busy == 0 {
 		return "Nothing runs there."
 	}

@@ -44,8 +44,8 @@ func (e *usageError) Error() string { return e.msg }
 // windowsRefused is WSAECONNREFUSED. No other system has an error of this number.
 const windowsRefused = syscall.Errno(10061)
 
-// statusOf is the exit status after an error. Most errors that a command makes itself are about what was typed.
-func statusOf(err error) int {
+// exitStatus is the exit status after an error. Most errors that a command makes itself are about what was typed.
+func exitStatus(err error) int {
 	var exit *exitError
 	var refused *client.Error
 	var network net.Error
@@ -89,7 +89,7 @@ var codes = map[int]string{statusFailed: "failed", statusWrong: "wrong_call", st
 func (a *app) printError(err error) {
 	text, hint := clierr.Message(err), hintFor(err)
 	if a.json() {
-		doc := errorDocument{Error: codes[statusOf(err)], Message: text, Hint: hint}
+		doc := errorDocument{Error: codes[exitStatus(err)], Message: text, Hint: hint}
 		if refused := (*client.Error)(nil); errors.As(err, &refused) && refused.Code != "" {
 			doc.Error, doc.Details = refused.Code, refused.Details
 		}

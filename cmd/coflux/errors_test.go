@@ -38,7 +38,7 @@ func TestStatusOf(t *testing.T) {
 		{&client.LostError{Node: "http://n1", Err: errors.New("EOF")}, 3},
 		{&exitError{7}, 7},
 	} {
-		if got := statusOf(c.err); got != c.want {
+		if got := exitStatus(c.err); got != c.want {
 			t.Errorf("%v: status %d, want %d", c.err, got, c.want)
 		}
 	}

@@ -105,7 +105,7 @@ func (e example) run(t *testing.T, host string) {
 		if !got.Done {
 			continue
 		}
-		text, err := a.resultText(t.Context(), c, got.Result)
+		text, err := a.formatResult(t.Context(), c, got.Result)
 		var value any
 		if err != nil || json.Unmarshal([]byte(text), &value) != nil {
 			t.Fatalf("%s: %s %v", e.at, text, err)

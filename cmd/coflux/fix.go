@@ -38,7 +38,7 @@ With --done, a workflow that was durable already keeps its finished steps. For o
 
 // fixOptions run a step of a run on this machine, and let the run go on with repaired code.
 type fixOptions struct {
-	goOnOptions
+	continueOptions
 	done, noRun, current bool
 	useLocalResult       bool
 	python, dir          string
@@ -51,7 +51,7 @@ func (o *fixOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.dir, "dir", ".", "make the folder in this `DIRECTORY`, and look for it there")
 	f.BoolVar(&o.done, "done", false, "deploy the changed code, and let the run go on")
 	f.BoolVar(&o.useLocalResult, "use-local-result", false, "with --done, use the result that the step had on this machine, instead of running it again")
-	o.goOnOptions.AddFlags(f)
+	o.continueOptions.AddFlags(f)
 }
 
 func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
@@ -183,7 +183,7 @@ func (o *fixOptions) finish(ctx context.Context, a *app, b *fix.Folder) error {
 		}
 		r.ResultValue, did = local.Value, fmt.Sprintf("Step %s, %s, has the result that it had on this machine.", b.Step, found.Target)
 	}
-	if err := o.agree(ctx, a, c, workspace, &r); err != nil {
+	if err := o.confirmReruns(ctx, a, c, workspace, &r); err != nil {
 		return err
 	}
 	if b.Deployment == "" {
@@ -191,7 +191,7 @@ func (o *fixOptions) finish(ctx context.Context, a *app, b *fix.Folder) error {
 	} else if err := a.deployFix(ctx, b, c, workspace); err != nil {
 		return err
 	}
-	return o.goOn(ctx, a, c, workspace, r, did)
+	return o.continueRun(ctx, a, c, workspace, r, did)
 }
 
 // deployFix sends the code of the folder if it was changed, unless that would take back what was deployed meanwhile.

@@ -35,7 +35,7 @@ func (a *app) printHelp(cmd *command) {
 	width := a.helpWidth()
 	var b strings.Builder
 	if cmd != nil {
-		b.WriteString(flaghelp.Lines(cmd.short, width) + "\n\n" + usageText(cmd, width))
+		b.WriteString(flaghelp.Lines(cmd.short, width) + "\n\n" + formatUsage(cmd, width))
 		if cmd.long != "" {
 			b.WriteString("\n" + flaghelp.Prose(cmd.long, width))
 		}
@@ -84,8 +84,8 @@ func commandList(among []command, prefix string, width int) string {
 	return b.String()
 }
 
-// usageText is the usage line and the command's own flags.
-func usageText(cmd *command, width int) string {
+// formatUsage is the usage line and the command's own flags.
+func formatUsage(cmd *command, width int) string {
 	var b strings.Builder
 	b.WriteString("Usage:\n  " + flaghelp.Wrap(strings.Join(strings.Fields("coflux "+cmd.name+" "+cmd.args+" [flags]"), " "), width, 2, 6) + "\n")
 	own := newFlagSet(cmd.name)

@@ -118,7 +118,7 @@ func (o *historySetOptions) change() (h client.HistoryChange, err error) {
 		h.KeepRuns = &o.keepRuns
 	}
 	if o.flags.Changed("keep-bytes") {
-		bytes, err := sizeOf(o.keepBytes)
+		bytes, err := parseSize(o.keepBytes)
 		if err != nil {
 			return h, fmt.Errorf("--keep-bytes: %w", err)
 		}
@@ -130,8 +130,8 @@ func (o *historySetOptions) change() (h client.HistoryChange, err error) {
 	return h, nil
 }
 
-// sizeOf reads a number of bytes with a unit of 1024, K to T, or none.
-func sizeOf(text string) (int64, error) {
+// parseSize reads a number of bytes with a unit of 1024, K to T, or none.
+func parseSize(text string) (int64, error) {
 	digits := strings.TrimRight(strings.ToUpper(text), "IB")
 	unit := int64(1)
 	for i, letter := range "KMGT" {

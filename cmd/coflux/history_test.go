@@ -14,7 +14,7 @@ func TestTimesAndSizes(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]int64{"500M": 500 << 20, "20G": 20 << 30, "1.5k": 1536, "2GiB": 2 << 30, "7": 7, "1TB": 1 << 40} {
-		if got, err := sizeOf(text); err != nil || got != want {
+		if got, err := parseSize(text); err != nil || got != want {
 			t.Errorf("%s is %d bytes, want %d (%v)", text, got, want, err)
 		}
 	}
@@ -24,7 +24,7 @@ func TestTimesAndSizes(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{"", "G", "-1", "1e30", "x"} {
-		if got, err := sizeOf(bad); err == nil {
+		if got, err := parseSize(bad); err == nil {
 			t.Errorf("size %q is %d", bad, got)
 		}
 	}

@@ -79,7 +79,7 @@ func (a *app) inputRows(ctx context.Context, c *client.Client, inputs map[string
 		if prompt == "" && in.Title != nil {
 			prompt = *in.Title
 		}
-		rows = append(rows, []string{id, in.RunID, tagsText(in.Requires), human.FormatTime(in.CreatedAt), cmp.Or(prompt, "-")})
+		rows = append(rows, []string{id, in.RunID, formatTags(in.Requires), human.FormatTime(in.CreatedAt), cmp.Or(prompt, "-")})
 	}
 	return rows
 }
@@ -93,7 +93,7 @@ func inspectInput(ctx context.Context, a *app, c *client.Client, args []string) 
 	if a.json() {
 		return a.printJSON(doc.Raw)
 	}
-	prompt, err := promptText(ctx, c, &doc.Value)
+	prompt, err := formatPrompt(ctx, c, &doc.Value)
 	if err != nil {
 		return err
 	}
@@ -126,7 +126,7 @@ func printInput(out io.Writer, id, prompt string, in *client.Input) error {
 	}
 	field("Key", key)
 	field("Created", human.FormatTime(in.CreatedAt))
-	field("Requires", tagsText(in.Requires))
+	field("Requires", formatTags(in.Requires))
 	field("Prompt", prompt)
 	field("Schema", schema)
 	field("Status", status)
@@ -157,8 +157,8 @@ func indented(text json.RawMessage) string {
 	return b.String()
 }
 
-// promptText is the template with its placeholders filled in.
-func promptText(ctx context.Context, c *client.Client, in *client.Input) (string, error) {
+// formatPrompt is the template with its placeholders filled in.
+func formatPrompt(ctx context.Context, c *client.Client, in *client.Input) (string, error) {
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(in.Placeholders)) {
 		text, err := human.ValueText(ctx, c, in.Placeholders[name])
@@ -184,7 +184,7 @@ func respondToInput(ctx context.Context, a *app, args []string) error {
 		if err != nil {
 			return err
 		}
-		if value, err = formOf(&doc.Value).parse(args[1]); err != nil {
+		if value, err = parseAnswerForm(&doc.Value).parse(args[1]); err != nil {
 			return fmt.Errorf("invalid JSON value: %w", err)
 		}
 		return c.RespondInput(ctx, args[0], value)

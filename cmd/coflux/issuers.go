@@ -97,7 +97,7 @@ func parseGrant(text string) (g client.Grant, err error) {
 	return g, nil
 }
 
-func grantText(g client.Grant) string {
+func formatGrant(g client.Grant) string {
 	text := g.Role
 	if len(g.Workspaces) > 0 && g.Workspaces[0] != "*" {
 		text += " in " + strings.Join(g.Workspaces, ",")
@@ -121,7 +121,7 @@ func listIssuers(ctx context.Context, a *app, c *client.Client, _ []string) erro
 			login = *i.ClientID
 		}
 		for _, g := range i.Grants {
-			grants = append(grants, grantText(g))
+			grants = append(grants, formatGrant(g))
 		}
 		rows = append(rows, []string{i.URL, login, strings.Join(i.Audiences, ", "), strings.Join(grants, "; ")})
 	}

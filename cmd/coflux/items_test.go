@@ -148,7 +148,7 @@ func TestBatchBehindATimeout(t *testing.T) {
 		"R:2": {"stepNumber": 2, "target": "slow", "items": 4, "executions": {"1": {"failedItems": 1}}}}}`), &doc); err != nil {
 		t.Fatal(err)
 	}
-	if got := batchBehind(&doc, doc.Steps["R:1"]); got != doc.Steps["R:2"] {
+	if got := parentBatch(&doc, doc.Steps["R:1"]); got != doc.Steps["R:2"] {
 		t.Errorf("got %+v", got)
 	}
 }

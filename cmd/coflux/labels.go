@@ -14,8 +14,8 @@ func addLabels(f *pflag.FlagSet, labels *[]string, whose string) {
 	f.StringArrayVar(labels, "label", nil, "label "+whose+" `NAME=VALUE`, so that it can be found (repeatable)")
 }
 
-// labelsOf reads the labels of flags. An empty text stands for none.
-func labelsOf(given []string) (map[string]string, error) {
+// parseLabels reads the labels of flags. An empty text stands for none.
+func parseLabels(given []string) (map[string]string, error) {
 	labels := map[string]string{}
 	for _, label := range given {
 		name, value, _ := strings.Cut(label, "=")
@@ -30,8 +30,8 @@ func labelsOf(given []string) (map[string]string, error) {
 	return labels, nil
 }
 
-// labelsText is "customer=4711, region=eu", in order.
-func labelsText(labels map[string]string) string {
+// formatLabels is "customer=4711, region=eu", in order.
+func formatLabels(labels map[string]string) string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(labels)) {
 		parts = append(parts, name+"="+labels[name])

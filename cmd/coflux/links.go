@@ -34,7 +34,7 @@ func (o *linksCreateOptions) run(ctx context.Context, a *app, args []string) err
 	if err != nil {
 		return fmt.Errorf("--expires: %w", err)
 	}
-	module, target, err := a.workflowOf(ctx, args[0])
+	module, target, err := a.resolveWorkflow(ctx, args[0])
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (o *linksCreateOptions) run(ctx context.Context, a *app, args []string) err
 	if c.Token == "" {
 		a.say("warning: this mesh asks for no tokens, so everybody who reaches it can do everything, with or without the link")
 	}
-	a.say("This link is shown once. It works until %s, or until: coflux tokens revoke %s", dayText(until.Unix()), id)
+	a.say("This link is shown once. It works until %s, or until: coflux tokens revoke %s", formatUnixSeconds(until.Unix()), id)
 	_, err = fmt.Fprintln(a.stdout, link)
 	return err
 }

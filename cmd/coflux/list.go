@@ -1,8 +1,13 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"time"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/term"
+	"github.com/coflux-mesh/coflux/cmd/internal/wait"
 )
 
 // printList prints a list: the document raw with -o json, and otherwise the rows as a table, or
@@ -52,7 +57,7 @@ func (a *app) printItem(name string, raw []byte, rows [][]string, empty string) 
 	for i, header := range rows[0] {
 		facts[i] = []string{header, found[1][i]}
 	}
-	return a.facts(facts)
+	return a.printFields(facts)
 }
 
 // findItem returns the item of a list document that has name as its key, name or ID, or nil.
@@ -75,4 +80,37 @@ func findItem(doc any, name string) any {
 		}
 	}
 	return nil
+}
+
+// refreshInterval is how often a live view looks again.
+const refreshInterval = time.Second
+
+// showTable prints what read gives: the JSON document, or its rows as a table, whose first row is the head; empty is said
+// when there are no others. With watch a terminal shows the table live until Ctrl-C.
+func (a *app) showTable(ctx context.Context, watch bool, empty string, read func() (rows [][]string, raw []byte, err error)) error {
+	live := watch && a.stdoutTTY && !a.json()
+	s := a.newScreen()
+	for {
+		rows, raw, err := read()
+		switch {
+		case ctx.Err() != nil && live:
+			return nil
+		case err != nil:
+			return err
+		case !live:
+			return a.printList(raw, rows, empty)
+		}
+		lines := []term.Line{{term.Dim(empty)}}
+		if len(rows) > 1 {
+			width, _ := a.size()
+			var left []string
+			if lines, left = term.Table(rows, width-1, a.now()); len(left) > 0 {
+				lines = append(lines, term.Line{term.Dim(term.OmittedNote(left))})
+			}
+		}
+		s.Draw(lines)
+		if err := wait.Sleep(ctx, refreshInterval); err != nil {
+			return nil
+		}
+	}
 }

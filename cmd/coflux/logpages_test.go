@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestALogWithoutSomeNodes: lines may be missing, so a log says which nodes did not answer, also if there are others.
@@ -29,6 +30,17 @@ func TestALogWithoutSomeNodes(t *testing.T) {
 		}
 		if !strings.Contains(stderr.String(), "2 nodes did not answer and may have more lines") {
 			t.Errorf("%v says %s", args, stderr)
+		}
+	}
+}
+
+// Scripts give --from a number that begins with 0 and grows.
+func TestLogsFromAnyNumber(t *testing.T) {
+	t.Parallel()
+	now := time.UnixMilli(1_798_131_600_000)
+	for text, want := range map[string]int64{"": 0, "0": 0, "1": 1, "1798131600000": 1_798_131_600_000, "1m": 1_798_131_540_000} {
+		if got, err := logsFrom(text, now); err != nil || got != want {
+			t.Errorf("--from %s: %d, %v", text, got, err)
 		}
 	}
 }

@@ -164,7 +164,7 @@ func printEnd(w io.Writer, doc *client.Run, of string) error {
 		return err
 	}
 	if x, err := e.find(doc); err == nil && runview.State(x) == "failed" {
-		fmt.Fprintln(w, printable(failureText(x.Result)))
+		fmt.Fprintln(w, printable(formatFailure(x.Result)))
 	}
 	return nil
 }
@@ -285,7 +285,7 @@ func (p *logPrinter) print(ctx context.Context, entries []client.LogEntry) error
 			p.exe = e.ExecutionID
 			fmt.Fprintln(p.out, term.Line{term.Bold(p.title(ctx, e.ExecutionID))}.Render(0, p.colour))
 		}
-		text, err := logText(ctx, p.client, e)
+		text, err := formatLogEntry(ctx, p.client, e)
 		if err != nil {
 			return err
 		}
@@ -330,8 +330,8 @@ func (p *logPrinter) title(ctx context.Context, id string) string {
 
 var placeholder = regexp.MustCompile(`\{[A-Za-z_][A-Za-z0-9_]*\}`)
 
-// logText is an entry's message: the template with its placeholders filled, other values behind it.
-func logText(ctx context.Context, c *client.Client, e client.LogEntry) (text string, err error) {
+// formatLogEntry is an entry's message: the template with its placeholders filled, other values behind it.
+func formatLogEntry(ctx context.Context, c *client.Client, e client.LogEntry) (text string, err error) {
 	if e.Template != nil {
 		text = *e.Template
 	}

@@ -66,7 +66,7 @@ func (a *app) main(ctx context.Context, args []string) int {
 	if err != nil && !errors.Is(err, errQuiet) && !errors.As(err, new(*exitError)) {
 		a.printError(err)
 	}
-	return statusOf(err)
+	return exitStatus(err)
 }
 
 // dispatch finds the command in args and runs it. Flags may stand before, inside and behind the command's words.

@@ -38,7 +38,7 @@ func (o *manifestsInspectOptions) run(ctx context.Context, a *app, c *client.Cli
 		lines := manifestLines(doc.Value)
 		if live {
 			s.Draw(lines)
-			if err := wait.Sleep(ctx, liveEvery); err != nil {
+			if err := wait.Sleep(ctx, refreshInterval); err != nil {
 				return nil
 			}
 			continue
@@ -50,8 +50,8 @@ func (o *manifestsInspectOptions) run(ctx context.Context, a *app, c *client.Cli
 	}
 }
 
-// limitsText says what each process of a workflow may use, "" if there are no limits.
-func limitsText(l *client.Limits) string {
+// formatLimits says what each process of a workflow may use, "" if there are no limits.
+func formatLimits(l *client.Limits) string {
 	if l == nil {
 		return ""
 	}
@@ -77,7 +77,7 @@ func manifestLines(modules map[string]map[string]client.Definition) (lines []ter
 		lines = append(lines, term.Line{term.Bold(module)})
 		for _, name := range slices.Sorted(maps.Keys(modules[module])) {
 			m := modules[module][name]
-			lines = append(lines, term.Line{term.Plain("  " + name + "(" + parameterNames(m) + ")"), term.Dim(limitsText(m.Limits))})
+			lines = append(lines, term.Line{term.Plain("  " + name + "(" + parameterNames(m) + ")"), term.Dim(formatLimits(m.Limits))})
 		}
 	}
 	return lines

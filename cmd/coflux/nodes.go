@@ -119,12 +119,12 @@ func nodeRows(mesh client.Nodes, terminal bool) [][]string {
 		if n.SilentSince != nil {
 			state += ", " + runview.OutOfContact(*n.SilentSince)
 		}
-		rows = append(rows, []string{name, n.HTTP, n.Role, state, n.Version, slotsText(n), resourcesText(n), modulesText(n)})
+		rows = append(rows, []string{name, n.HTTP, n.Role, state, n.Version, formatSlots(n), formatResources(n), formatModules(n)})
 		if tagged {
-			rows[len(rows)-1] = append(rows[len(rows)-1], tagsText(n.Provides))
+			rows[len(rows)-1] = append(rows[len(rows)-1], formatTags(n.Provides))
 		}
 		if measured {
-			rows[len(rows)-1] = append(rows[len(rows)-1], machineText(n.Machine))
+			rows[len(rows)-1] = append(rows[len(rows)-1], formatMachine(n.Machine))
 		}
 	}
 	return rows
@@ -137,7 +137,7 @@ func (a *app) printStanding(doc client.Nodes) {
 		if d.By != "" {
 			by = " by " + d.By
 		}
-		a.note("\n%s", printable(fmt.Sprintf("%s was drained%s at %s. %s 'coflux nodes back %s' lets it take work again.", name, by, time.UnixMilli(d.At).Format(time.DateTime), busyText(d), name)))
+		a.note("\n%s", printable(fmt.Sprintf("%s was drained%s at %s. %s 'coflux nodes back %s' lets it take work again.", name, by, time.UnixMilli(d.At).Format(time.DateTime), formatBusy(d), name)))
 	}
 	for _, n := range doc.Nodes {
 		if n.Leaving != "" {
@@ -204,7 +204,7 @@ func (a *app) printVersions(nodes []client.Node) {
 	a.note("\nThe nodes run different versions: %s.\nWhat only newer versions know can be used once every node has been upgraded.", strings.Join(parts, "; "))
 }
 
-func slotsText(n client.Node) string {
+func formatSlots(n client.Node) string {
 	if n.Slots == nil {
 		return "-"
 	}
@@ -214,16 +214,16 @@ func slotsText(n client.Node) string {
 	return fmt.Sprintf("%d/%d", *n.Used, *n.Slots)
 }
 
-// machineText is how busy a machine is, with all that runs on it.
-func machineText(m *client.MachineUse) string {
+// formatMachine is how busy a machine is, with all that runs on it.
+func formatMachine(m *client.MachineUse) string {
 	if m == nil || len(m.CPU) == 0 {
 		return "-"
 	}
 	return fmt.Sprintf("processor %d%%, memory %s/%s, disk %s/%s", m.CPU[len(m.CPU)-1], human.FormatSize(float64(m.MemoryUsed)), human.FormatSize(float64(m.MemoryTotal)), human.FormatSize(float64(m.DiskUsed)), human.FormatSize(float64(m.DiskTotal)))
 }
 
-// resourcesText says how much of each resource is in use.
-func resourcesText(n client.Node) string {
+// formatResources says how much of each resource is in use.
+func formatResources(n client.Node) string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(n.Resources)) {
 		r := n.Resources[name]
@@ -238,7 +238,7 @@ func resourcesText(n client.Node) string {
 	return orDash(strings.Join(parts, ", "))
 }
 
-func modulesText(n client.Node) string {
+func formatModules(n client.Node) string {
 	if n.Hidden {
 		return "(of another workspace)"
 	}

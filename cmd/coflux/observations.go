@@ -20,7 +20,7 @@ command lists those records, oldest first. Without a step, it shows those of the
 
 // listObservations shows what a durable step replays.
 func listObservations(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
-	e, err := a.runOrStepOf(ctx, c, workspace, args[0])
+	e, err := a.resolveRunOrStep(ctx, c, workspace, args[0])
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func listObservations(ctx context.Context, a *app, c *client.Client, workspace s
 		if o.Kind == "done" || o.Kind == "site" {
 			done++
 		} else {
-			fmt.Fprintln(a.stdout, printable(observationText(o)))
+			fmt.Fprintln(a.stdout, printable(formatObservation(o)))
 		}
 	}
 	if done > 0 {
@@ -47,7 +47,7 @@ func listObservations(ctx context.Context, a *app, c *client.Client, workspace s
 	return nil
 }
 
-func observationText(o client.Observation) string {
+func formatObservation(o client.Observation) string {
 	name := o.Subject
 	if i := strings.LastIndex(name, " "); i > 0 && (o.Kind == "result" || o.Kind == "timer") {
 		name = name[:i] // without its place among equal ones

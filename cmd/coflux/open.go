@@ -67,7 +67,7 @@ func (a *app) pageAbout(ctx context.Context, c *client.Client, workspace, word s
 			return "", fmt.Errorf("failed to get run: %w", err)
 		}
 	}
-	module, name, err := a.workflowOf(ctx, word)
+	module, name, err := a.resolveWorkflow(ctx, word)
 	if err != nil {
 		return "", clierr.WithHint(fmt.Errorf("there is no run and no workflow %s", word), hintFor(err))
 	}

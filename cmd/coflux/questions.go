@@ -32,7 +32,7 @@ type answerForm struct {
 	schema json.RawMessage // all of it, nil if everything fits
 }
 
-func formOf(in *client.Input) (f answerForm) {
+func parseAnswerForm(in *client.Input) (f answerForm) {
 	if in.Schema != nil {
 		f.schema = json.RawMessage(*in.Schema)
 		_ = json.Unmarshal(f.schema, &f) // what is more complicated has no example
@@ -66,7 +66,7 @@ func (f answerForm) parse(typed string) (json.RawMessage, error) {
 	if f.Type == "boolean" && word != "" {
 		return json.RawMessage(word), nil
 	}
-	text, err := typedText(typed, client.Parameter{Schema: f.schema})
+	text, err := parseArgument(typed, client.Parameter{Schema: f.schema})
 	return json.RawMessage(text), err
 }
 
@@ -132,8 +132,8 @@ func (q *questions) load(ctx context.Context, id string) (question, error) {
 	if err != nil {
 		return question{}, err
 	}
-	out := question{id: id, form: formOf(&doc.Value)}
-	out.prompt, err = promptText(ctx, q.client, &doc.Value)
+	out := question{id: id, form: parseAnswerForm(&doc.Value)}
+	out.prompt, err = formatPrompt(ctx, q.client, &doc.Value)
 	if title := doc.Value.Title; title != nil && strings.TrimSpace(out.prompt) == "" {
 		out.prompt = *title
 	}
@@ -164,8 +164,8 @@ func (q *questions) respond(o question, typed string) []term.Line {
 	return nil
 }
 
-// asksEvery is how often a live view asks the node what its run waits for.
-const asksEvery = time.Second
+// questionPollInterval is how often a live view asks the node what its run waits for.
+const questionPollInterval = time.Second
 
 // follow keeps the questions up to date until the run is over, or until stop is called.
 func (q *questions) follow(ctx context.Context, workspace, run string) (stop func()) {
@@ -174,14 +174,14 @@ func (q *questions) follow(ctx context.Context, workspace, run string) (stop fun
 	go func() {
 		defer close(done)
 		for ctx.Err() == nil {
-			got, err := q.client.AwaitRun(ctx, workspace, run, asksEvery)
+			got, err := q.client.AwaitRun(ctx, workspace, run, questionPollInterval)
 			if got.Done {
 				q.set(ctx, nil)
 				return
 			}
 			if err == nil {
 				q.set(ctx, got.Questions)
-			} else if wait.Sleep(ctx, asksEvery) != nil {
+			} else if wait.Sleep(ctx, questionPollInterval) != nil {
 				return
 			}
 		}

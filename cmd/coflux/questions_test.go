@@ -138,7 +138,7 @@ func TestAnswerForms(t *testing.T) {
 		if c.schema == "" {
 			in.Schema = nil
 		}
-		form := formOf(in)
+		form := parseAnswerForm(in)
 		got, err := form.parse(c.typed)
 		if form.example() != c.example || string(got) != c.parsed || (err != nil) != (c.parsed == "") {
 			t.Errorf("%s: %s, %s %v", c.schema, form.example(), got, err)

@@ -52,7 +52,7 @@ func queueRows(queue map[string]client.Queued, paused bool, now time.Time) [][]s
 			node = *q.Node
 		}
 		status, waits := queueStatus(q, paused, now)
-		rows = append(rows, []string{id, q.Module + "/" + q.Target, tagsText(q.Requires),
+		rows = append(rows, []string{id, q.Module + "/" + q.Target, formatTags(q.Requires),
 			orDash(strings.Join(q.Dependencies, ", ")), status, node, human.FormatTime(since), waits})
 	}
 	return rows

@@ -30,13 +30,13 @@ Without a step, this repairs the one that has made the run fail, which may be on
 A workflow that has failed goes on with the repaired step. If it was not durable when it ran, its other steps run again: the command names them and asks first.
 `
 
-// goOnOptions say how a run goes on after a repair.
-type goOnOptions struct {
+// continueOptions say how a run goes on after a repair.
+type continueOptions struct {
 	note        string
 	yes, noWait bool
 }
 
-func (o *goOnOptions) AddFlags(f *pflag.FlagSet) {
+func (o *continueOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.note, "note", "", "show this `TEXT` in the run, to say why")
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask before steps that have succeeded run again")
 	f.BoolVar(&o.noWait, "no-wait", false, "do not wait for the end of the run")
@@ -44,7 +44,7 @@ func (o *goOnOptions) AddFlags(f *pflag.FlagSet) {
 
 // runsRepairOptions give a step other arguments, or a result.
 type runsRepairOptions struct {
-	goOnOptions
+	continueOptions
 	value string
 	named []string
 	alone bool
@@ -56,7 +56,7 @@ func (o *runsRepairOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.value, "value", "", "hand in this `VALUE` as the result of the step, instead of running it")
 	f.StringArrayVarP(&o.named, "arg", "a", nil, "run the step with another argument, `POSITION=VALUE` (repeatable)")
 	f.BoolVar(&o.alone, "alone", false, "do not let the workflow go on yet, because other steps need a repair, too")
-	o.goOnOptions.AddFlags(f)
+	o.continueOptions.AddFlags(f)
 }
 
 func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) error {
@@ -80,21 +80,21 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 	if len(o.named) > 0 {
 		did = "Step %s, %s, runs with the other arguments."
 		r.Arguments, err = replacedArguments(ctx, c, workspace, found.Step, o.named)
-	} else if r.Result, err = typedText(o.value, client.Parameter{}); err != nil {
+	} else if r.Result, err = parseArgument(o.value, client.Parameter{}); err != nil {
 		err = fmt.Errorf("--value is not JSON: %w", err)
 	}
 	if err != nil {
 		return err
 	}
-	if err := o.agree(ctx, a, c, workspace, &r); err != nil {
+	if err := o.confirmReruns(ctx, a, c, workspace, &r); err != nil {
 		return err
 	}
-	return o.goOn(ctx, a, c, workspace, r, fmt.Sprintf(did, found.id(), found.Target))
+	return o.continueRun(ctx, a, c, workspace, r, fmt.Sprintf(did, found.id(), found.Target))
 }
 
 // replacedArguments are JSON texts by position. An argument that was a text stays one, also if it looks like a number.
 func replacedArguments(ctx context.Context, c *client.Client, workspace string, step *client.Step, given []string) (map[string]string, error) {
-	named, err := namedTexts(given)
+	named, err := parseNamedArguments(given)
 	if err != nil {
 		return nil, err
 	}
@@ -114,18 +114,18 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 		var parameter client.Parameter
 		if position <= len(parameters) {
 			parameter = parameters[position-1]
-		} else if wasText(step, position) {
+		} else if wasString(step, position) {
 			parameter.Annotation = new("str")
 		}
-		if texts[strconv.Itoa(position)], err = typedText(typed, parameter); err != nil {
+		if texts[strconv.Itoa(position)], err = parseArgument(typed, parameter); err != nil {
 			return nil, fmt.Errorf("--arg %s is not JSON: %w", name, err)
 		}
 	}
 	return texts, nil
 }
 
-// wasText tells whether a step was called with a text at a position. What earlier repairs have put there does not count: it may have been a slip.
-func wasText(s *client.Step, position int) bool {
+// wasString tells whether a step was called with a text at a position. What earlier repairs have put there does not count: it may have been a slip.
+func wasString(s *client.Step, position int) bool {
 	latest, _ := s.Latest()
 	for attempt := 2; attempt <= latest; attempt++ {
 		if e := s.Executions[strconv.Itoa(attempt)]; e != nil && e.Repair != nil && slices.Contains(e.Repair.Arguments, position) {
@@ -135,8 +135,8 @@ func wasText(s *client.Step, position int) bool {
 	return position <= len(s.Arguments) && strings.HasPrefix(string(s.Arguments[position-1].Data), `"`)
 }
 
-// agree finds out whether a repair would be refused, and asks the user if steps would run again.
-func (o *goOnOptions) agree(ctx context.Context, a *app, c *client.Client, workspace string, r *client.RepairRequest) error {
+// confirmReruns finds out whether a repair would be refused, and asks the user if steps would run again.
+func (o *continueOptions) confirmReruns(ctx context.Context, a *app, c *client.Client, workspace string, r *client.RepairRequest) error {
 	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	trial := *r
@@ -157,8 +157,8 @@ func (o *goOnOptions) agree(ctx context.Context, a *app, c *client.Client, works
 	return a.askUser("run them again")
 }
 
-// goOn sends a repair, and waits for the run.
-func (o *goOnOptions) goOn(ctx context.Context, a *app, c *client.Client, workspace string, r client.RepairRequest, did string) error {
+// continueRun sends a repair, and waits for the run.
+func (o *continueOptions) continueRun(ctx context.Context, a *app, c *client.Client, workspace string, r client.RepairRequest, did string) error {
 	patient, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	got, err := c.RepairStep(patient, workspace, r)
@@ -195,61 +195,61 @@ func (o *goOnOptions) goOn(ctx context.Context, a *app, c *client.Client, worksp
 	return err
 }
 
-// brokenStep is a step with the run that it belongs to.
-type brokenStep struct {
+// failedStep is a step with the run that it belongs to.
+type failedStep struct {
 	*client.Step
 	run string
 	// itemWithoutStep says that the step is a batch, which stands in for an item that has failed in it.
 	itemWithoutStep bool
 }
 
-func (s brokenStep) id() string { return s.run + ":" + strconv.Itoa(s.StepNumber) }
+func (s failedStep) id() string { return s.run + ":" + strconv.Itoa(s.StepNumber) }
 
 // stepToRepair finds the step that a word names. Of a run, that is the innermost one from which its failure comes, also in a workflow that it has called.
-func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, word string) (brokenStep, error) {
-	e, err := a.runOrStepOf(ctx, c, workspace, word)
+func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, word string) (failedStep, error) {
+	e, err := a.resolveRunOrStep(ctx, c, workspace, word)
 	if err != nil {
-		return brokenStep{}, err
+		return failedStep{}, err
 	}
 	for run := e.run; ; {
 		doc, err := c.Run(ctx, workspace, run)
 		if err != nil {
-			return brokenStep{}, fmt.Errorf("failed to get run: %w", err)
+			return failedStep{}, fmt.Errorf("failed to get run: %w", err)
 		}
 		step := doc.Value.Steps[run+":"+strconv.Itoa(max(e.step, 1))]
 		switch {
 		case step == nil:
-			return brokenStep{}, notFound(fmt.Sprintf("run %s has no step %d", run, e.step))
+			return failedStep{}, notFound(fmt.Sprintf("run %s has no step %d", run, e.step))
 		case e.step != 0:
-			return brokenStep{Step: step, run: run}, nil
+			return failedStep{Step: step, run: run}, nil
 		case runview.Failure(step) == nil:
-			return brokenStep{}, clierr.WithHint(fmt.Errorf("run %s has not failed", run), fmt.Sprintf("name one of its steps, as in %s:2. 'coflux runs inspect %[1]s' shows them", run))
+			return failedStep{}, clierr.WithHint(fmt.Errorf("run %s has not failed", run), fmt.Sprintf("name one of its steps, as in %s:2. 'coflux runs inspect %[1]s' shows them", run))
 		}
 		for {
-			cause, certain := causeOf(&doc.Value, step)
-			if cause == nil || !certain && batchBehind(&doc.Value, step) != nil {
+			cause, certain := rootCause(&doc.Value, step)
+			if cause == nil || !certain && parentBatch(&doc.Value, step) != nil {
 				break
 			}
 			step = cause
 		}
-		if writer := streamBehind(&doc.Value, step); writer != nil {
-			return brokenStep{Step: writer, run: run}, nil
+		if writer := streamWriter(&doc.Value, step); writer != nil {
+			return failedStep{Step: writer, run: run}, nil
 		}
-		if batch := batchBehind(&doc.Value, step); batch != nil {
-			return brokenStep{Step: batch, run: run, itemWithoutStep: true}, nil
+		if batch := parentBatch(&doc.Value, step); batch != nil {
+			return failedStep{Step: batch, run: run, itemWithoutStep: true}, nil
 		}
 		_, x := step.Latest()
 		if x.Result.Type != "spawned" {
-			return brokenStep{Step: step, run: run}, nil
+			return failedStep{Step: step, run: run}, nil
 		}
 		run, _, _ = strings.Cut(x.Result.Execution.ExecutionID, ":")
 	}
 }
 
-// causeOf is the call of a failed step whose failure it has passed on, nil if it has failed by itself.
+// rootCause is the call of a failed step whose failure it has passed on, nil if it has failed by itself.
 // Of several calls with that error, it is the one that the traceback names. It is not certain if the
 // traceback names none of them.
-func causeOf(doc *client.Run, s *client.Step) (cause *client.Step, certain bool) {
+func rootCause(doc *client.Run, s *client.Step) (cause *client.Step, certain bool) {
 	own := runview.Failure(s).Error
 	_, x := s.Latest()
 	for _, child := range x.Children {
@@ -276,9 +276,9 @@ func causeOf(doc *client.Run, s *client.Step) (cause *client.Step, certain bool)
 // stepFrame matches the name of the traceback frame that names the step an exception came from.
 var stepFrame = regexp.MustCompile(`, step (\w+:\d+), on node `)
 
-// streamBehind returns the step whose stream has raised the error that a step has passed on, or nil.
+// streamWriter returns the step whose stream has raised the error that a step has passed on, or nil.
 // That step counts as completed, because its result was the stream.
-func streamBehind(doc *client.Run, s *client.Step) (writer *client.Step) {
+func streamWriter(doc *client.Run, s *client.Step) (writer *client.Step) {
 	own := runview.Failure(s).Error
 	if own == nil {
 		return nil
@@ -301,9 +301,9 @@ func streamBehind(doc *client.Run, s *client.Step) (writer *client.Step) {
 // itemFrame matches the name of the traceback frame of an item that has no step of its own.
 var itemFrame = regexp.MustCompile(`(?s)^([^(,]+).*, item (\d+)$`)
 
-// batchBehind returns the batch with the item whose failure a step has passed on, if the item has
+// parentBatch returns the batch with the item whose failure a step has passed on, if the item has
 // no step: version 0.1.0 gave it none, and neither does a map with very many failures.
-func batchBehind(doc *client.Run, s *client.Step) *client.Step {
+func parentBatch(doc *client.Run, s *client.Step) *client.Step {
 	own := runview.Failure(s).Error
 	if own == nil {
 		return nil

@@ -61,7 +61,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 	if err != nil {
 		return err
 	}
-	e, err := a.runOrStepOf(ctx, c, workspace, args[0])
+	e, err := a.resolveRunOrStep(ctx, c, workspace, args[0])
 	if err != nil {
 		return err
 	}

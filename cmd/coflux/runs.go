@@ -41,7 +41,7 @@ func (o *runsInspectOptions) run(ctx context.Context, a *app, args []string) err
 	if err != nil {
 		return err
 	}
-	e, err := a.executionOf(ctx, c, workspace, args[0])
+	e, err := a.resolveExecution(ctx, c, workspace, args[0])
 	switch {
 	case err != nil:
 		return err
@@ -111,11 +111,11 @@ func (a *app) inspect(ctx context.Context, c *client.Client, workspace, run stri
 		return errQuiet
 	case over:
 		a.printTree(run, &doc.Value)
-		fmt.Fprintln(a.stdout, printable(startText(&doc.Value)))
+		fmt.Fprintln(a.stdout, printable(formatStart(&doc.Value)))
 		return a.concludeTree(ctx, c, run, &doc.Value)
 	}
 	a.printTree(run, &doc.Value)
-	fmt.Fprintln(a.stdout, printable(startText(&doc.Value)))
+	fmt.Fprintln(a.stdout, printable(formatStart(&doc.Value)))
 	if got, err := c.AwaitRun(ctx, workspace, run, 0); err == nil { // without a leader, the steps have to do
 		questions := a.newQuestions(c)
 		questions.set(ctx, got.Questions)
@@ -125,8 +125,8 @@ func (a *app) inspect(ctx context.Context, c *client.Client, workspace, run stri
 	return errQuiet
 }
 
-// startText says when a run was started, by whom, and how it is labelled.
-func startText(doc *client.Run) string {
+// formatStart says when a run was started, by whom, and how it is labelled.
+func formatStart(doc *client.Run) string {
 	text := "Started " + human.FormatTime(doc.CreatedAt)
 	switch {
 	case doc.CreatedBy != nil:
@@ -137,7 +137,7 @@ func startText(doc *client.Run) string {
 		text += " by " + doc.Parent.ExecutionID
 	}
 	if len(doc.Labels) > 0 {
-		text += ", with the labels " + labelsText(doc.Labels)
+		text += ", with the labels " + formatLabels(doc.Labels)
 	}
 	return text
 }
@@ -239,8 +239,8 @@ func showResult(ctx context.Context, a *app, args []string) error {
 		return clierr.WithHint(clierr.Failed(fmt.Errorf("no result yet")), fmt.Sprintf("'coflux runs inspect --wait %s' waits for it", e.run))
 	case a.json(): // it says how the run has ended, and scripts expect the status 0
 		return a.printJSON(x.Result.Raw)
-	case streamOf(x.Result) != "":
-		err = a.printStream(ctx, c, workspace, streamOf(x.Result))
+	case resultStream(x.Result) != "":
+		err = a.printStream(ctx, c, workspace, resultStream(x.Result))
 	default:
 		err = a.printResult(ctx, c, x.Result, e)
 	}
@@ -251,10 +251,10 @@ func showResult(ctx context.Context, a *app, args []string) error {
 }
 
 func (a *app) printResult(ctx context.Context, c *client.Client, r *client.Result, e execution) error {
-	if shown, err := a.printForPeople(ctx, c, "", r); shown {
+	if shown, err := a.printReadable(ctx, c, "", r); shown {
 		return err
 	}
-	text, err := a.resultText(ctx, c, r)
+	text, err := a.formatResult(ctx, c, r)
 	if err != nil {
 		return err
 	}
@@ -265,8 +265,8 @@ func (a *app) printResult(ctx context.Context, c *client.Client, r *client.Resul
 	return nil
 }
 
-// resultText is the value as JSON, or else what happened. The result of another execution is shown as such.
-func (a *app) resultText(ctx context.Context, c *client.Client, r *client.Result) (string, error) {
+// formatResult is the value as JSON, or else what happened. The result of another execution is shown as such.
+func (a *app) formatResult(ctx context.Context, c *client.Client, r *client.Result) (string, error) {
 	for r.Result != nil {
 		r = r.Result
 	}
@@ -276,5 +276,5 @@ func (a *app) resultText(ctx context.Context, c *client.Client, r *client.Result
 	case client.ResultError:
 		return r.Error.Traceback(), nil
 	}
-	return failureText(r), nil
+	return formatFailure(r), nil
 }

@@ -86,8 +86,8 @@ node: and version: where and with which version of the code it ran, and label: h
 // factKey matches the keys that a search knows. The colon of another word, as in "ValueError: no store", is a part of it.
 var factKey = regexp.MustCompile(`^(by|node|schedule|label|version):`)
 
-// searchOf is a line of words of the shell, of which each is one word of the search.
-func searchOf(words []string) string {
+// searchQuery is a line of words of the shell, of which each is one word of the search.
+func searchQuery(words []string) string {
 	var line []string
 	for _, word := range words {
 		if strings.Contains(word, " ") && !strings.Contains(word, `"`) {
@@ -120,7 +120,7 @@ func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error
 	if err != nil {
 		return err
 	}
-	query.Search = strings.TrimSpace(searchOf(words) + " " + query.Search)
+	query.Search = strings.TrimSpace(searchQuery(words) + " " + query.Search)
 	c, workspace, err := a.workspace(ctx)
 	if err != nil {
 		return err
@@ -136,7 +136,7 @@ func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error
 	if len(doc.Value.Runs) == 0 {
 		fmt.Fprintln(a.stdout, "No runs found.")
 		if o.workflow != "" {
-			if _, _, err := a.workflowOf(ctx, o.workflow); client.IsCode(err, client.CodeNotFound) {
+			if _, _, err := a.resolveWorkflow(ctx, o.workflow); client.IsCode(err, client.CodeNotFound) {
 				a.say("%s: %s", clierr.Message(err), hintFor(err))
 			}
 		}
@@ -179,13 +179,13 @@ func runRows(runs []client.RunSummary) [][]string {
 			status += ", writes a stream"
 		}
 		rows = append(rows, row([]string{r.RunID, r.Module + "/" + r.Target}, term.Truncate(r.Arguments, 30), cmp.Or(r.By, r.Schedule, "-"),
-			[]string{human.FormatTime(r.CreatedAt), took, status, strconv.Itoa(r.Steps)}, term.Truncate(whyText(r), 100)))
+			[]string{human.FormatTime(r.CreatedAt), took, status, strconv.Itoa(r.Steps)}, term.Truncate(formatReason(r), 100)))
 	}
 	return rows
 }
 
-// whyText is the error of a run with the call that has raised it, or its question.
-func whyText(r client.RunSummary) string {
+// formatReason is the error of a run with the call that has raised it, or its question.
+func formatReason(r client.RunSummary) string {
 	if r.Call != "" {
 		return r.Error + " in " + r.Call
 	}

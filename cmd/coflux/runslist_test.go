@@ -13,7 +13,7 @@ func TestSearchOf(t *testing.T) {
 		{[]string{"ValueError: no store"}, `"ValueError: no store"`},
 		{[]string{`"no store" failed`}, `"no store" failed`},
 	} {
-		if got := searchOf(c.words); got != c.want {
+		if got := searchQuery(c.words); got != c.want {
 			t.Errorf("%q: %s", c.words, got)
 		}
 	}

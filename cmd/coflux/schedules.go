@@ -52,13 +52,13 @@ func listSchedules(ctx context.Context, a *app, c *client.Client, workspace stri
 		s := doc.Value[name]
 		latest := "-"
 		if len(s.Past) > 0 {
-			run, status := outcomeTexts(s.Past[len(s.Past)-1])
+			run, status := formatOutcome(s.Past[len(s.Past)-1])
 			latest = strings.TrimPrefix(run+" "+status, "- ")
 		}
 		if s.Stranded != nil {
-			latest = strandedText(s.Stranded)
+			latest = formatStranded(s.Stranded)
 		}
-		rows = append(rows, []string{name, startsText(ctx, c, s), human.FormatSchedule(s), nextText(s), latest})
+		rows = append(rows, []string{name, formatScheduledCall(ctx, c, s), human.FormatSchedule(s), formatNextRun(s), latest})
 	}
 	return a.table(rows)
 }
@@ -66,8 +66,8 @@ func listSchedules(ctx context.Context, a *app, c *client.Client, workspace stri
 // callWidth is how long a call may be in a list.
 const callWidth = 70
 
-// startsText is what a schedule starts: the workflow with its arguments. Of a shell command, only the command counts.
-func startsText(ctx context.Context, c *client.Client, s client.Schedule) string {
+// formatScheduledCall is what a schedule starts: the workflow with its arguments. Of a shell command, only the command counts.
+func formatScheduledCall(ctx context.Context, c *client.Client, s client.Schedule) string {
 	text, arguments := s.Module+"/"+s.Target, s.Arguments
 	if s.Module == crontab.ShellModule {
 		arguments = arguments[:min(1, len(arguments))]
@@ -90,24 +90,24 @@ func startsText(ctx context.Context, c *client.Client, s client.Schedule) string
 	return text
 }
 
-func nextText(s client.Schedule) string {
+func formatNextRun(s client.Schedule) string {
 	switch {
 	case s.Reason != nil:
 		return "paused: " + *s.Reason
 	case s.Blocked != "":
 		return "never: " + s.Blocked
 	case s.Paused:
-		return pausedText(s.PausedBy, s.PausedAt)
+		return formatPausedBy(s.PausedBy, s.PausedAt)
 	case s.Each != nil:
-		return eachText(s.Each)
+		return formatBackfill(s.Each)
 	case s.Next == nil:
 		return "-"
 	}
-	return zoneText(*s.Next, s.Timezone)
+	return formatTimeInZone(*s.Next, s.Timezone)
 }
 
-// zoneText is a time on the clock of a time zone, with the name of that: a schedule says "0 2 * * *" of its own zone.
-func zoneText(ms int64, zone string) string {
+// formatTimeInZone is a time on the clock of a time zone, with the name of that: a schedule says "0 2 * * *" of its own zone.
+func formatTimeInZone(ms int64, zone string) string {
 	timezones.Refresh()
 	place, err := timezones.Load(zone)
 	if err != nil { // this machine does not know it
@@ -116,13 +116,13 @@ func zoneText(ms int64, zone string) string {
 	return time.UnixMilli(ms).In(place).Format(time.DateTime + " MST")
 }
 
-// strandedText says which run waits for what no node has.
-func strandedText(s *client.StrandedRun) string {
+// formatStranded says which run waits for what no node has.
+func formatStranded(s *client.StrandedRun) string {
 	return s.RunID + " waits: " + s.Reason
 }
 
-// outcomeTexts are the run of a due time and its status, or why there is none.
-func outcomeTexts(o client.ScheduleOutcome) (run, status string) {
+// formatOutcome are the run of a due time and its status, or why there is none.
+func formatOutcome(o client.ScheduleOutcome) (run, status string) {
 	if o.RunID == nil {
 		return "-", "skipped: " + *o.Skipped
 	}
@@ -166,37 +166,37 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 		rows = append(rows, []string{fmt.Sprintf("Argument %d", i+1), human.OneLine(text)})
 	}
 	if s.Each != nil {
-		rows = append(rows, []string{"Values", human.FormatSchedule(s)}, []string{"State", nextText(s)})
+		rows = append(rows, []string{"Values", human.FormatSchedule(s)}, []string{"State", formatNextRun(s)})
 		for _, value := range s.Each.Failed {
 			rows = append(rows, []string{"Failed", string(value)})
 		}
-		return a.facts(rows)
+		return a.printFields(rows)
 	}
 	if len(s.Requires) > 0 {
-		rows = append(rows, []string{"Requires", tagsText(withNames(ctx, c, s.Requires))})
+		rows = append(rows, []string{"Requires", formatTags(withNames(ctx, c, s.Requires))})
 	}
 	if len(s.Labels) > 0 {
-		rows = append(rows, []string{"Labels", labelsText(s.Labels)})
+		rows = append(rows, []string{"Labels", formatLabels(s.Labels)})
 	}
-	rows = append(rows, [][]string{{"From", from}, {"When", human.FormatSchedule(s)}, {"Next run", nextText(s)}, {"Overlap", s.Overlap}, {"Catches up with", catchUp}}...)
+	rows = append(rows, [][]string{{"From", from}, {"When", human.FormatSchedule(s)}, {"Next run", formatNextRun(s)}, {"Overlap", s.Overlap}, {"Catches up with", catchUp}}...)
 	if s.Stranded != nil {
-		rows = append(rows, []string{"Latest run", strandedText(s.Stranded)})
+		rows = append(rows, []string{"Latest run", formatStranded(s.Stranded)})
 	}
-	if err := a.facts(rows); err != nil || len(s.Past)+len(s.Waiting) == 0 {
+	if err := a.printFields(rows); err != nil || len(s.Past)+len(s.Waiting) == 0 {
 		return err
 	}
 	fmt.Fprintln(a.stdout)
 	rows = [][]string{{"Due", "Run", "Status"}}
 	for _, o := range s.Past {
-		due := zoneText(o.At, s.Timezone)
+		due := formatTimeInZone(o.At, s.Timezone)
 		if o.Before != nil {
-			due += " and later, before " + zoneText(*o.Before, s.Timezone)
+			due += " and later, before " + formatTimeInZone(*o.Before, s.Timezone)
 		}
-		run, status := outcomeTexts(o)
+		run, status := formatOutcome(o)
 		rows = append(rows, []string{due, run, status})
 	}
 	for _, at := range s.Waiting {
-		rows = append(rows, []string{zoneText(at, s.Timezone), "-", "waits for the end of the run before"})
+		rows = append(rows, []string{formatTimeInZone(at, s.Timezone), "-", "waits for the end of the run before"})
 	}
 	return a.table(rows)
 }
@@ -258,13 +258,13 @@ func (o *schedulesPutOptions) options() (map[string]any, error) {
 		out["freeDay"] = o.freeDay
 	}
 	if o.flags.Changed("requires") {
-		out["requires"] = tagsOf(o.requires)
+		out["requires"] = parseTags(o.requires)
 	}
 	if o.flags.Changed("priority") {
 		out["priority"] = o.priority
 	}
 	if o.flags.Changed("label") {
-		labels, err := labelsOf(o.labels)
+		labels, err := parseLabels(o.labels)
 		if err != nil {
 			return nil, err
 		}
@@ -292,7 +292,7 @@ func (o *schedulesPutOptions) run(ctx context.Context, a *app, args []string) er
 	r := client.ScheduleRequest{WorkspaceID: workspace, Name: name, Options: options}
 	var parameters []client.Parameter
 	if o.create {
-		if r.Module, r.Target, err = a.workflowOf(ctx, rest[0]); err != nil {
+		if r.Module, r.Target, err = a.resolveWorkflow(ctx, rest[0]); err != nil {
 			return err
 		}
 		rest = rest[1:]

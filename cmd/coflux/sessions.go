@@ -53,7 +53,7 @@ func sessionRows(sessions map[string]client.Session) [][]string {
 		if more := len(targets) - shownTargets; more > 0 {
 			targets = append(targets[:shownTargets], fmt.Sprintf("%d more", more))
 		}
-		rows = append(rows, []string{id, pool, orDash(strings.Join(targets, ", ")), tagsText(s.Provides), load})
+		rows = append(rows, []string{id, pool, orDash(strings.Join(targets, ", ")), formatTags(s.Provides), load})
 	}
 	return rows
 }

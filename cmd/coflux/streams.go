@@ -15,8 +15,8 @@ import (
 // streamWait is how long a node waits for the next item before it says that there is none.
 const streamWait = 30 * time.Second
 
-// streamOf is the id of the stream that a result is, "" if it is something else.
-func streamOf(r *client.Result) string {
+// resultStream is the id of the stream that a result is, "" if it is something else.
+func resultStream(r *client.Result) string {
 	var value struct{ Type, ID string }
 	if r.Value == nil || json.Unmarshal(r.Value.Data, &value) != nil || value.Type != "stream" {
 		return ""

@@ -43,11 +43,11 @@ func TestItemsOfAStreamAreLines(t *testing.T) {
 		node.Close()
 	}
 	value := &client.Value{Type: "raw", Data: []byte(`{"type":"stream","id":"R:1_0"}`)}
-	if got := streamOf(&client.Result{Type: client.ResultValue, Value: value}); got != "R:1_0" {
+	if got := resultStream(&client.Result{Type: client.ResultValue, Value: value}); got != "R:1_0" {
 		t.Errorf("the stream of a result is %q", got)
 	}
 	value.Data = []byte(`{"type":"dict","items":[]}`)
-	if got := streamOf(&client.Result{Type: client.ResultValue, Value: value}); got != "" {
+	if got := resultStream(&client.Result{Type: client.ResultValue, Value: value}); got != "" {
 		t.Errorf("a dict is stream %q", got)
 	}
 }

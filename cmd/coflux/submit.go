@@ -138,7 +138,7 @@ func (o *submitOptions) target(ctx context.Context, a *app, args []string) (modu
 	if o.apart {
 		return args[0], args[1], args[2:], nil
 	}
-	module, target, err = a.workflowOf(ctx, args[0])
+	module, target, err = a.resolveWorkflow(ctx, args[0])
 	return module, target, args[1:], err
 }
 
@@ -192,7 +192,7 @@ func definition(ctx context.Context, c *client.Client, workspace, module, target
 // begin submits by a single request, for which the node reads the arguments. If it refuses that, the longer way says what is wrong, or does without: the workspace
 // may have to be created, and an older node does not read arguments.
 func (o *submitOptions) begin(ctx context.Context, a *app, c *client.Client, module, target string, args []string) (client.Submitted, error) {
-	named, err := namedTexts(o.named)
+	named, err := parseNamedArguments(o.named)
 	if err != nil {
 		return client.Submitted{}, err
 	}
@@ -231,7 +231,7 @@ func (o *submitOptions) replaced() (map[string]json.RawMessage, error) {
 		options["retries"] = json.RawMessage(fmt.Sprintf(`{"limit":%d}`, o.retries))
 	}
 	if len(o.labels) > 0 {
-		labels, err := labelsOf(o.labels)
+		labels, err := parseLabels(o.labels)
 		if err != nil {
 			return nil, err
 		}
@@ -243,7 +243,7 @@ func (o *submitOptions) replaced() (map[string]json.RawMessage, error) {
 		options["memo"] = json.RawMessage(fmt.Sprint(o.memo))
 	}
 	if o.noRequires || o.flags.Changed("requires") {
-		tags, err := json.Marshal(tagsOf(o.requires))
+		tags, err := json.Marshal(parseTags(o.requires))
 		if err != nil {
 			return nil, err
 		}

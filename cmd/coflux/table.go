@@ -29,8 +29,8 @@ func (a *app) table(rows [][]string) error {
 	return nil
 }
 
-// facts prints names with what they mean, one a line. Long texts go on below themselves on a terminal.
-func (a *app) facts(rows [][]string) error {
+// printFields prints names with what they mean, one a line. Long texts go on below themselves on a terminal.
+func (a *app) printFields(rows [][]string) error {
 	names := 0
 	for _, row := range rows {
 		names = max(names, term.Width(row[0]))

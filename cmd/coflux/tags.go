@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// tagsOf reads tags as they are given to flags: name:value, or name for name:true; semicolons separate them too.
-func tagsOf(items []string) map[string][]string {
+// parseTags reads tags as they are given to flags: name:value, or name for name:true; semicolons separate them too.
+func parseTags(items []string) map[string][]string {
 	tags := map[string][]string{}
 	for _, item := range items {
 		for part := range strings.SplitSeq(item, ";") {
@@ -26,8 +26,8 @@ func tagsOf(items []string) map[string][]string {
 	return tags
 }
 
-// tagsText is "k:v, k:v" in order.
-func tagsText(tags map[string][]string) string {
+// formatTags is "k:v, k:v" in order.
+func formatTags(tags map[string][]string) string {
 	var parts []string
 	for _, k := range slices.Sorted(maps.Keys(tags)) {
 		for _, v := range tags[k] {

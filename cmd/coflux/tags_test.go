@@ -17,7 +17,7 @@ func TestTagsOf(t *testing.T) {
 		{[]string{"region:eu", " region:us;gpu ", ""}, map[string][]string{"region": {"eu", "us"}, "gpu": {"true"}}},
 		{[]string{":a", "b:"}, map[string][]string{"": {"a"}, "b": {""}}}, // refused by the node, in its words
 	} {
-		if diff := cmp.Diff(tt.want, tagsOf(tt.items)); diff != "" {
+		if diff := cmp.Diff(tt.want, parseTags(tt.items)); diff != "" {
 			t.Errorf("%q: %s", tt.items, diff)
 		}
 	}

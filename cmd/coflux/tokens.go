@@ -60,16 +60,16 @@ func tokenRows(tokens map[string]client.Token) [][]string {
 			name = *t.Name
 		}
 		if t.ExpiresAt != nil {
-			expires = dayText(*t.ExpiresAt)
+			expires = formatUnixSeconds(*t.ExpiresAt)
 		}
-		rows = append(rows, []string{id, name, t.Role, workspacesText(t), dayText(t.CreatedAt), expires})
+		rows = append(rows, []string{id, name, t.Role, formatWorkspaces(t), formatUnixSeconds(t.CreatedAt), expires})
 	}
 	return rows
 }
 
-func dayText(seconds int64) string { return time.Unix(seconds, 0).Format("2006-01-02 15:04") }
+func formatUnixSeconds(seconds int64) string { return time.Unix(seconds, 0).Format("2006-01-02 15:04") }
 
-func workspacesText(t client.Token) string {
+func formatWorkspaces(t client.Token) string {
 	text := strings.Join(t.Workspaces, ", ")
 	if text == "*" {
 		text = "(all)"

@@ -92,7 +92,7 @@ func (v *treeView) finish(doc *client.Run, now time.Time) {
 	}
 	if v.live.output != nil {
 		if err := v.live.output.read(context.Background(), func() { v.print(doc) }); err != nil {
-			v.screen.Print([]term.Line{{term.Plain(missingText(v.run, err))}})
+			v.screen.Print([]term.Line{{term.Plain(missingOutputWarning(v.run, err))}})
 		}
 	}
 	width, _ := v.screen.Size()

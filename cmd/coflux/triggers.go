@@ -92,7 +92,7 @@ func triggerState(t client.Trigger) string {
 	case t.Reason != "":
 		return "paused: " + t.Reason
 	case t.Paused:
-		return pausedText(t.PausedBy, 0) + waiting
+		return formatPausedBy(t.PausedBy, 0) + waiting
 	case t.Looked != nil && t.Looked.Error != "":
 		return "failed" + onNode(t.Looked.Node) + ": " + t.Looked.Error
 	case t.Trouble != "":
@@ -114,12 +114,12 @@ func onNode(name string) string {
 	return " on " + name
 }
 
-// triggerOf finds a trigger by the name of its workflow, or else by its name= or that of its function.
-func (a *app) triggerOf(ctx context.Context, word string) (c *client.Client, workspace, name string, err error) {
+// resolveTrigger finds a trigger by the name of its workflow, or else by its name= or that of its function.
+func (a *app) resolveTrigger(ctx context.Context, word string) (c *client.Client, workspace, name string, err error) {
 	if c, workspace, err = a.workspace(ctx); err != nil {
 		return nil, "", "", err
 	}
-	module, target, err := a.workflowOf(ctx, word)
+	module, target, err := a.resolveWorkflow(ctx, word)
 	if err == nil {
 		return c, workspace, module + "/" + target, nil
 	}
@@ -135,7 +135,7 @@ func (a *app) triggerOf(ctx context.Context, word string) (c *client.Client, wor
 
 // inspectTrigger shows one trigger.
 func inspectTrigger(ctx context.Context, a *app, args []string) error {
-	c, workspace, name, err := a.triggerOf(ctx, args[0])
+	c, workspace, name, err := a.resolveTrigger(ctx, args[0])
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func inspectTrigger(ctx context.Context, a *app, args []string) error {
 	}
 	rows := append([][]string{{"Workflow", name}, {"Watches", t.Watches}}, sourceRows(t.Source)...)
 	if look := t.Looked; look != nil && look.At > 0 {
-		rows = append(rows, []string{"Polled", human.FormatTime(look.At) + onNode(look.Node) + ", " + foundText(*look)})
+		rows = append(rows, []string{"Polled", human.FormatTime(look.At) + onNode(look.Node) + ", " + formatPollResult(*look)})
 		for _, note := range look.Notes {
 			rows = append(rows, []string{"Note", note})
 		}
@@ -168,7 +168,7 @@ func inspectTrigger(ctx context.Context, a *app, args []string) error {
 	} else if t.Next != nil {
 		rows = append(rows, []string{"Next poll", human.FormatTime(*t.Next)})
 	}
-	if err := a.facts(append(rows, []string{"State", triggerState(t)}, []string{"Runs so far", strconv.FormatInt(t.Started, 10)})); err != nil {
+	if err := a.printFields(append(rows, []string{"State", triggerState(t)}, []string{"Runs so far", strconv.FormatInt(t.Started, 10)})); err != nil {
 		return err
 	}
 	if t.Looked != nil {
@@ -245,7 +245,7 @@ func sourceRows(s client.Source) (rows [][]string) {
 	return append(rows, []string{"Takes a file", whole}, []string{"A run gets", gets})
 }
 
-func foundText(look client.Look) string {
+func formatPollResult(look client.Look) string {
 	switch {
 	case look.Runs > 0:
 		return "found something for " + human.Count(look.Runs, "run")
@@ -267,7 +267,7 @@ func (a *app) printOutput(look client.Look) {
 
 // testTrigger shows what a trigger would find.
 func testTrigger(ctx context.Context, a *app, args []string) error {
-	c, workspace, name, err := a.triggerOf(ctx, args[0])
+	c, workspace, name, err := a.resolveTrigger(ctx, args[0])
 	if err != nil {
 		return err
 	}
@@ -327,7 +327,7 @@ func changeTriggers(verb, did string) runFunc {
 }
 
 func (a *app) changeTrigger(ctx context.Context, verb, did, word string) error {
-	c, workspace, name, err := a.triggerOf(ctx, word)
+	c, workspace, name, err := a.resolveTrigger(ctx, word)
 	if err != nil {
 		return err
 	}

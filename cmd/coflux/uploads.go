@@ -28,7 +28,7 @@ func (s fileSchema) takesList() bool {
 	return s.Items != nil && s.Items.takesOne() || slices.ContainsFunc(s.AnyOf, fileSchema.takesList)
 }
 
-func filesOf(p client.Parameter) (s fileSchema) {
+func parseFileSchema(p client.Parameter) (s fileSchema) {
 	_ = json.Unmarshal(p.Schema, &s) // without a schema it takes no files
 	return s
 }
@@ -43,7 +43,7 @@ type uploader struct {
 // parameter takes a list of files, it gets all arguments from its place on.
 func (u uploader) arguments(ctx context.Context, parameters []client.Parameter, args, named []string) (_, _ []string, err error) {
 	args, named = slices.Clone(args), slices.Clone(named)
-	if last := len(parameters) - 1; last >= 0 && len(args) > len(parameters) && filesOf(parameters[last]).takesList() {
+	if last := len(parameters) - 1; last >= 0 && len(args) > len(parameters) && parseFileSchema(parameters[last]).takesList() {
 		list, _ := json.Marshal(args[last:]) // texts can always be written
 		args = append(args[:last], string(list))
 	}
@@ -66,7 +66,7 @@ func (u uploader) arguments(ctx context.Context, parameters []client.Parameter, 
 }
 
 func (u uploader) argument(ctx context.Context, p client.Parameter, typed string) (string, error) {
-	s := filesOf(p)
+	s := parseFileSchema(p)
 	if !s.takesOne() && !s.takesList() {
 		return typed, nil
 	}

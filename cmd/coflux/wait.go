@@ -62,13 +62,13 @@ func (a *app) printOutcome(ctx context.Context, c *client.Client, workspace, run
 		a.printFailure(result)
 		return errQuiet
 	}
-	if stream := streamOf(result); stream != "" {
+	if stream := resultStream(result); stream != "" {
 		if err := a.printStream(ctx, c, workspace, stream); err == nil || ctx.Err() == nil {
 			return err
 		}
 		return clierr.Failed(fmt.Errorf("interrupted: 'coflux runs result %s' prints the items again, from the first one on", run))
 	}
-	text, err := a.resultText(ctx, c, result)
+	text, err := a.formatResult(ctx, c, result)
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 				}
 			})
 			if missing != nil && ctx.Err() == nil && err == nil && got.Done {
-				a.say("%s", missingText(run, missing))
+				a.say("%s", missingOutputWarning(run, missing))
 			}
 		}
 		for _, q := range questions.set(ctx, got.Questions) {
@@ -167,10 +167,10 @@ func (a *app) concludeTree(ctx context.Context, c *client.Client, run string, do
 		a.printFailure(root)
 		return errQuiet
 	}
-	if shown, err := a.printForPeople(ctx, c, "Result:\n", root); shown {
+	if shown, err := a.printReadable(ctx, c, "Result:\n", root); shown {
 		return err
 	}
-	if text, err := a.resultText(ctx, c, root); err == nil && text != "null" {
+	if text, err := a.formatResult(ctx, c, root); err == nil && text != "null" {
 		fmt.Fprintf(a.stdout, "Result: %s\n", printable(text))
 		if how := inPython(root, a.opts.host, run); how != "" {
 			a.say("%s", how)
@@ -271,15 +271,15 @@ func (a *app) watch(ctx context.Context, c *client.Client, workspace, run string
 
 // printFailure tells why a run failed, as Python would. On a terminal, the calls inside libraries are folded; 'coflux logs' has all of them.
 func (a *app) printFailure(r *client.Result) {
-	text := failureText(r)
+	text := formatFailure(r)
 	if a.stderrTTY && r.Type == client.ResultError {
 		text = r.Error.Folded()
 	}
 	fmt.Fprintln(a.stderr, printable(text))
 }
 
-// failureText is the traceback and message of an error, or the outcome in words.
-func failureText(r *client.Result) string {
+// formatFailure is the traceback and message of an error, or the outcome in words.
+func formatFailure(r *client.Result) string {
 	switch r.Type {
 	case client.ResultError:
 		return r.Error.Traceback()
@@ -297,7 +297,7 @@ func failureText(r *client.Result) string {
 		return "Abandoned: the node that ran it was lost"
 	case client.ResultCached, client.ResultDeferred, client.ResultSpawned:
 		if r.Result != nil {
-			return failureText(r.Result)
+			return formatFailure(r.Result)
 		}
 	}
 	return r.Type

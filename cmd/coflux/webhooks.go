@@ -121,7 +121,7 @@ func (o *webhooksPutOptions) fields() (fields map[string]any, err error) {
 		case f.Name == "id":
 			fields["deliveryId"] = o.sender.ID
 		case f.Name == "max-size":
-			fields["maxSize"], err = sizeOf(o.maxSize)
+			fields["maxSize"], err = parseSize(o.maxSize)
 		}
 	})
 	return fields, err
@@ -130,7 +130,7 @@ func (o *webhooksPutOptions) fields() (fields map[string]any, err error) {
 func (o *webhooksPutOptions) run(ctx context.Context, a *app, args []string) error {
 	fields, err := o.fields()
 	if err == nil && len(args) > 1 {
-		fields["module"], fields["target"], err = a.workflowOf(ctx, args[1])
+		fields["module"], fields["target"], err = a.resolveWorkflow(ctx, args[1])
 	}
 	if err == nil {
 		err = o.addTo(a, fields)

@@ -14,7 +14,7 @@ paused workspace, a time, an answer, or a free slot. It also names the streams t
 
 // explainWait reports what a run waits for.
 func explainWait(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
-	e, err := a.executionOf(ctx, c, workspace, args[0])
+	e, err := a.resolveExecution(ctx, c, workspace, args[0])
 	if err != nil {
 		return err
 	}

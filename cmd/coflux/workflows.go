@@ -69,7 +69,7 @@ func nextRun(schedules map[string]client.Schedule) string {
 
 // inspectWorkflow shows one workflow.
 func inspectWorkflow(ctx context.Context, a *app, args []string) error {
-	module, target, err := a.workflowOf(ctx, args[0])
+	module, target, err := a.resolveWorkflow(ctx, args[0])
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func inspectWorkflow(ctx context.Context, a *app, args []string) error {
 	}
 	var due [][]string
 	for name, s := range schedulesFor(schedules.Value, module, target) {
-		due = append(due, []string{name, human.FormatSchedule(s), nextText(s)})
+		due = append(due, []string{name, human.FormatSchedule(s), formatNextRun(s)})
 	}
 	slices.SortFunc(due, func(x, y []string) int { return strings.Compare(x[0], y[0]) })
 	if err := a.section("Schedules", due, "Name", "When", "Next run"); err != nil {
@@ -132,7 +132,7 @@ func (a *app) section(title string, rows [][]string, head ...string) error {
 	}
 	a.note("\n%s:", title)
 	if len(head) == 0 {
-		return a.facts(rows)
+		return a.printFields(rows)
 	}
 	return a.table(append([][]string{head}, rows...))
 }
@@ -140,7 +140,7 @@ func (a *app) section(title string, rows [][]string, head ...string) error {
 // parameterRows say what each argument may be, and what it is if it is not given.
 func parameterRows(parameters []client.Parameter) (rows [][]string) {
 	for _, p := range parameters {
-		text := cmp.Or(annotationOf(p), "any value")
+		text := cmp.Or(typeAnnotation(p), "any value")
 		switch {
 		case p.Default != nil:
 			text += ", " + *p.Default + " if not given"

@@ -56,7 +56,7 @@ func workspaceList(ctx context.Context, c *client.Client) ([]byte, [][]string, e
 	}
 	sort.Slice(shown, func(i, j int) bool { return shown[i].Name < shown[j].Name })
 	rows := [][]string{{"Name", "Base"}}
-	if slices.ContainsFunc(shown, func(w client.Workspace) bool { return pauseText(w) != "" }) {
+	if slices.ContainsFunc(shown, func(w client.Workspace) bool { return formatWorkspacePause(w) != "" }) {
 		rows[0] = append(rows[0], "State")
 	}
 	for _, w := range shown {
@@ -64,21 +64,21 @@ func workspaceList(ctx context.Context, c *client.Client) ([]byte, [][]string, e
 		if w.BaseID != nil {
 			base = doc.Value[*w.BaseID].Name
 		}
-		rows = append(rows, append([]string{w.Name, base}, cmp.Or(pauseText(w), w.State))[:len(rows[0])])
+		rows = append(rows, append([]string{w.Name, base}, cmp.Or(formatWorkspacePause(w), w.State))[:len(rows[0])])
 	}
 	b, err := json.Marshal(raw)
 	return b, rows, err
 }
 
-// pauseText says who has paused a workspace, and when, as far as that is known; "" if nobody has.
-func pauseText(w client.Workspace) string {
+// formatWorkspacePause says who has paused a workspace, and when, as far as that is known; "" if nobody has.
+func formatWorkspacePause(w client.Workspace) string {
 	if w.State != "paused" {
 		return ""
 	}
-	return pausedText(w.PausedBy, w.PausedAt)
+	return formatPausedBy(w.PausedBy, w.PausedAt)
 }
 
-func pausedText(by string, at int64) string {
+func formatPausedBy(by string, at int64) string {
 	text := "paused"
 	if by != "" {
 		text += " by " + by

@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
+	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
 // say tells people something that is no result, on stderr.
@@ -26,3 +27,6 @@ func (a *app) write(w io.Writer, terminal bool, text string) {
 	}
 	fmt.Fprintln(w, text)
 }
+
+// printable is for what a run printed, which must not steer the terminal.
+func printable(s string) string { return escape.Text(s) }

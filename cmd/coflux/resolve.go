@@ -75,8 +75,8 @@ func (a *app) explain(ctx context.Context, cmd *command, args []string, refusal 
 // lone matches a name without its module.
 var lone = regexp.MustCompile(`^[\pL\pN_]+$`)
 
-// workflowOf reads the name of a workflow: MODULE/NAME, or NAME alone if a single module has it.
-func (a *app) workflowOf(ctx context.Context, word string) (module, name string, err error) {
+// resolveWorkflow reads the name of a workflow: MODULE/NAME, or NAME alone if a single module has it.
+func (a *app) resolveWorkflow(ctx context.Context, word string) (module, name string, err error) {
 	if i := strings.LastIndexByte(word, '/'); i > 0 && i < len(word)-1 {
 		return word[:i], word[i+1:], nil
 	}
@@ -127,9 +127,9 @@ func notATarget(word string) error {
 	return clierr.WithHint(fmt.Errorf("%q names no workflow: write MODULE/NAME, or the name alone", word), hint)
 }
 
-// executionOf reads how a run, a step of it or an attempt is named: RUN, RUN:STEP, RUN:STEP:ATTEMPT. STEP is a number, or the name of a task
+// resolveExecution reads how a run, a step of it or an attempt is named: RUN, RUN:STEP, RUN:STEP:ATTEMPT. STEP is a number, or the name of a task
 // that the run has called once.
-func (a *app) executionOf(ctx context.Context, c *client.Client, workspace, word string) (execution, error) {
+func (a *app) resolveExecution(ctx context.Context, c *client.Client, workspace, word string) (execution, error) {
 	e, err := parseExecution(word)
 	if err != nil || e.task == "" {
 		return e, err
@@ -141,9 +141,9 @@ func (a *app) executionOf(ctx context.Context, c *client.Client, workspace, word
 	return e, e.settle(&doc.Value)
 }
 
-// runOrStepOf is executionOf for commands that do not accept an attempt.
-func (a *app) runOrStepOf(ctx context.Context, c *client.Client, workspace, word string) (execution, error) {
-	e, err := a.executionOf(ctx, c, workspace, word)
+// resolveRunOrStep is executionOf for commands that do not accept an attempt.
+func (a *app) resolveRunOrStep(ctx context.Context, c *client.Client, workspace, word string) (execution, error) {
+	e, err := a.resolveExecution(ctx, c, workspace, word)
 	if err == nil && e.attempt != 0 {
 		err = fmt.Errorf("%q names an attempt: give RUN or RUN:STEP", word)
 	}

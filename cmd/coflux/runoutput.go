@@ -49,7 +49,7 @@ func (o *output) follow(ctx context.Context) {
 func (o *output) add(ctx context.Context, page client.LogPage) error {
 	lines := make([]outputLine, 0, len(page.Logs))
 	for _, e := range page.Logs {
-		text, err := logText(ctx, o.client, e)
+		text, err := formatLogEntry(ctx, o.client, e)
 		if err != nil {
 			return err
 		}
@@ -87,8 +87,8 @@ func (o *output) read(ctx context.Context, shown func()) error {
 	}
 }
 
-// missingText says that not all of a run's output was shown.
-func missingText(run string, err error) string {
+// missingOutputWarning says that not all of a run's output was shown.
+func missingOutputWarning(run string, err error) string {
 	return fmt.Sprintf("lines of the output are missing here, because the node did not send them: %v. 'coflux logs %s' shows all", err, run)
 }
 

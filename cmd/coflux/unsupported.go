@@ -1,0 +1,54 @@
+//go:build !linux
+
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+)
+
+// Nodes and workers guard their processes by means of Linux. On other systems coflux is the client of a mesh.
+
+const (
+	unsupportedHelp = "This command needs Linux. On this system coflux talks to nodes that run elsewhere: --host names one."
+	workerHelp      = unsupportedHelp
+	devHelp         = unsupportedHelp
+	benchHelp       = unsupportedHelp
+)
+
+// readLine is nil: questions are shown here with the command that answers them.
+var readLine func() (string, error)
+
+func supervisorMain() bool { return false }
+
+// unsupportedOptions say that a command is for Linux, whatever its flags are.
+type unsupportedOptions struct{}
+
+func (o *unsupportedOptions) AddFlags(f *pflag.FlagSet) { f.ParseErrorsAllowlist.UnknownFlags = true }
+
+func (o *unsupportedOptions) run(context.Context, *app, []string) error {
+	return clierr.WithHint(errors.New("this command needs Linux, because it runs Python as a node does"),
+		"the other commands work here: --host or COFLUX_HOST names a node of the mesh")
+}
+
+type (
+	devOptions               struct{ unsupportedOptions }
+	benchOptions             struct{ unsupportedOptions }
+	manifestsDiscoverOptions struct{ unsupportedOptions }
+	manifestsRegisterOptions struct{ unsupportedOptions }
+	backupRestoreOptions     struct{ unsupportedOptions }
+	workerOptions            struct {
+		unsupportedOptions
+		user bool
+	}
+)
+
+func (o *backupSaveOptions) saveOffline(ctx context.Context, a *app, _ string) error {
+	return (&unsupportedOptions{}).run(ctx, a, nil)
+}
+
+var runNode runFunc = (&unsupportedOptions{}).run
