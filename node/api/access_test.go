@@ -144,7 +144,7 @@ func TestOtherWorkspacesStayHidden(t *testing.T) {
 					for _, q := range mixed(to, ours, theirs) {
 						for at, s := range map[string]*Server{"the leader": leader, "a node that is behind": late} {
 							for _, live := range []bool{false, true} {
-								if live && exchangeOf(to.method+" "+to.path).live == nil {
+								if live && to.events == nil {
 									continue
 								}
 								said := listen(s, q, token, live)

@@ -50,30 +50,22 @@ func (s *Server) shownAddress(a *state.Alert) string {
 // AlertSecret names the address of an alert among the things that are encrypted.
 func AlertSecret(name string) string { return "alert " + name }
 
-func (s *Server) createAlert(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.PutAlert{RequestID: b.RequestID(), Workspace: b.String("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, fields.MaxName),
-		Workflow: b.String("workflow", fields.WorkflowName, 2*fields.MaxName), After: b.Millis("after")}
-	if b.Field("on", &q.On); !b.Has("on") {
-		b.Missing("on")
-	}
-	to := b.RequiredString("to", fields.LongText, 4<<10)
+func (s *Server) createAlert(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateAlertRequest) error {
+	q := &scheduler.PutAlert{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
+		Workflow: req.Workflow, After: req.After, On: req.On}
 	if !b.Failed("to") {
-		if _, err := notify.Parse(to); err != nil {
+		if _, err := notify.Parse(req.To); err != nil {
 			b.Reject("to", "invalid", err.Error())
 		}
 	}
 	if err := b.Err(); err != nil {
 		return err
 	}
-	q.To = s.Secrets.Seal(q.Workspace, AlertSecret(q.Name), to)
+	q.To = s.Secrets.Seal(q.Workspace, AlertSecret(q.Name), req.To)
 	if err := q.Check(); err != nil {
 		return err
 	}
-	return s.changeAlert(w, r, q.Workspace, func() error {
+	return s.changeAlert(r, q.Workspace, func() error {
 		if err := s.checkWatched(r.Context(), q.Workspace, q.Workflow); err != nil {
 			return err
 		}
@@ -98,46 +90,31 @@ func (s *Server) checkWatched(ctx context.Context, workspace, workflow string) e
 	return nil
 }
 
-func (s *Server) deleteAlert(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.DeleteAlert{Workspace: b.String("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, fields.MaxName)}
-	if err := b.Err(); err != nil {
-		return err
-	}
-	return s.changeAlert(w, r, q.Workspace, func() error { _, err := s.decideFor(w, r, q); return err })
+func (s *Server) deleteAlert(w http.ResponseWriter, r *http.Request, req *apitype.DeleteAlertRequest) error {
+	q := &scheduler.DeleteAlert{Workspace: req.WorkspaceID, Name: req.Name}
+	return s.changeAlert(r, q.Workspace, func() error { _, err := s.decideFor(w, r, q); return err })
 }
 
 // maxTest is the longest that test_alert waits, in milliseconds. A delivery is given up sooner.
 const maxTest = 25_000
 
 // testAlert answers when the test was delivered or could not be, or when the time is up.
-func (s *Server) testAlert(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.TestAlert{Workspace: b.String("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, fields.MaxName)}
-	timeout := min(b.Millis("timeoutMs"), maxTest)
-	if err := b.Err(); err != nil {
-		return err
-	}
+func (s *Server) testAlert(w http.ResponseWriter, r *http.Request, req *apitype.TestAlertRequest) (*apitype.Tested, error) {
+	q := &scheduler.TestAlert{Workspace: req.WorkspaceID, Name: req.Name}
+	timeout := min(req.TimeoutMs, maxTest)
 	if err := s.checkAlertScope(r, q.Workspace); err != nil {
-		return err
+		return nil, err
 	}
 	answer, err := s.decideFor(w, r, q)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var doc apitype.Tested
 	if answer.Notice != "" && timeout > 0 { // leaders of earlier builds do not name the notice
 		doc = s.awaitNotice(r, answer.Notice, time.Duration(timeout)*time.Millisecond)
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTime))
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }
 
 // awaitNotice waits for the first attempt to deliver a notice. It gives no error, after which a client would have another test sent.
@@ -168,15 +145,11 @@ func (s *Server) awaitNotice(r *http.Request, id string, timeout time.Duration) 
 	return doc
 }
 
-func (s *Server) changeAlert(w http.ResponseWriter, r *http.Request, workspace string, change func() error) error {
+func (s *Server) changeAlert(r *http.Request, workspace string, change func() error) error {
 	if err := s.checkAlertScope(r, workspace); err != nil {
 		return err
 	}
-	if err := change(); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return change()
 }
 
 // checkAlertScope refuses a workspace that is not there. Without one, an alert is about all of them.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/google/go-cmp/cmp"
 )
@@ -138,7 +139,9 @@ func FuzzSubmission(f *testing.F) {
 		if err != nil {
 			return
 		}
-		sub, err := parseSubmission(b)
+		var req apitype.SubmitWorkflowRequest
+		b.Decode(&req)
+		sub, err := parseSubmission(b, &req)
 		if err != nil {
 			if asError(err).Code == "internal" {
 				t.Fatal(err)

@@ -97,7 +97,7 @@ func (s *Server) write(n *note) {
 // takes notes the route.
 func (n *note) takes(to route) {
 	if n != nil {
-		n.route = to.method + " " + to.path
+		n.route = to.name()
 		n.Request = n.route
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -28,21 +29,16 @@ const maxAwaited = 1000
 
 // awaitRuns answers as soon as one of the runs is over or missing, with all that are. If none is when the time is up, it tells how each
 // stands. So a client waits for any number of runs with one request.
-func (s *Server) awaitRuns(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	workspace, timeout := b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), b.Millis("timeoutMs")
-	var ids []string
-	if b.Field("runIds", &ids); len(ids) == 0 || len(ids) > maxAwaited {
+func (s *Server) awaitRuns(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AwaitRunsRequest) (*awaitedRunsDoc, error) {
+	workspace, ids := req.WorkspaceID, req.RunIDs
+	if len(ids) == 0 || len(ids) > maxAwaited {
 		b.Invalid("runIds", fmt.Sprintf("the ids of 1 to %d runs", maxAwaited))
 	}
 	if err := b.Err(); err != nil {
-		return err
+		return nil, err
 	}
 	runs := map[string]awaitedRun{}
-	return s.await(w, r, workspace, ids, min(timeout, maxAwait), func(ctx context.Context, v *state.View) (bool, error) {
+	v, err := s.await(w, r, workspace, ids, min(req.TimeoutMs, maxAwait), func(ctx context.Context, v *state.View) (bool, error) {
 		for _, id := range ids {
 			beside, result, err := s.outcome(ctx, v, workspace, id)
 			switch {
@@ -55,12 +51,14 @@ func (s *Server) awaitRuns(w http.ResponseWriter, r *http.Request) error {
 			}
 		}
 		return len(runs) > 0, nil
-	}, func(v *state.View) any {
-		if len(runs) == 0 {
-			standing(v, workspace, ids, runs)
-		}
-		return map[string]any{"runs": runs}
 	})
+	if err != nil {
+		return nil, err
+	}
+	if len(runs) == 0 {
+		standing(v, workspace, ids, runs)
+	}
+	return &awaitedRunsDoc{runs}, nil
 }
 
 // standing adds how runs stand that have no outcome.
@@ -87,4 +85,9 @@ func newAwaitedRun(v *state.View, result *state.Result) awaitedRun {
 		doc.Exact, doc.Where = result.Error.Exact, result.Error.Where
 	}
 	return doc
+}
+
+// awaitedRunsDoc is the reply of /api/await_runs.
+type awaitedRunsDoc struct {
+	Runs map[string]awaitedRun `json:"runs"` // by id: those that are over or missing. If none is when the time is up, all of them
 }

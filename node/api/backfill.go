@@ -12,16 +12,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// eachBody says what a backfill starts: a run for each value.
-type eachBody struct {
-	Argument string            `json:"argument"` // the name of the one that gets the values
-	Values   []json.RawMessage `json:"values"`   // texts, numbers and booleans
-	AtMost   int               `json:"atMost"`   // runs at once, up to 100
-}
-
 // bindEach reads the values of a backfill, and checks that the workflow takes each of them. The first one stays among the arguments.
 func (s *Server) bindEach(ctx context.Context, b *fields.Object, q *scheduler.PutSchedule, sub *submission) error {
-	var in eachBody
+	var in apitype.BackfillOptions
 	if b.Field("each", &in); b.Err() != nil || len(in.Values) == 0 || len(in.Values) > scheduler.MaxEach {
 		return invalid("each", "invalid", "each has an argument, 1 to 1000 values, and atMost")
 	}

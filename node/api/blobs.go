@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 )
 
@@ -97,27 +99,14 @@ func (s *Server) putBlob(w http.ResponseWriter, r *http.Request) error {
 // maxHold is how many blobs one request holds.
 const maxHold = 10_000
 
-func (s *Server) holdBlobs(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	var keys []string
-	b.Field("keys", &keys)
-	switch {
-	case !b.Has("keys"):
-		b.Missing("keys")
-	case len(keys) > maxHold:
+func (s *Server) holdBlobs(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.HoldBlobsRequest) error {
+	if len(req.Keys) > maxHold {
 		b.Invalid("keys", fmt.Sprintf("at most %d keys", maxHold))
 	}
 	if err := b.Err(); err != nil {
 		return err
 	}
-	if err := s.Blobs.Hold(r.Context(), keys); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return s.Blobs.Hold(r.Context(), req.Keys)
 }
 
 // movingReader lets a body take as long as it likes while it moves.

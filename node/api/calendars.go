@@ -65,32 +65,24 @@ func newCalendarDoc(c *state.Calendar, from time.Time) apitype.Calendar {
 	return doc
 }
 
-func (s *Server) setCalendar(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.SetCalendar{RequestID: b.RequestID(), Name: b.RequiredString("name", fields.PlainText, fields.MaxName)}
-	var weekend []string
-	var days []apitype.CalendarDay
-	var file *apitype.CalendarImport
-	b.Field("country", &q.Country)
-	b.Field("weekend", &weekend)
-	b.Field("forget", &q.Forget)
-	b.Field("days", &days)
-	b.Field("import", &file)
-	for _, name := range weekend {
+func (s *Server) setCalendar(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SetCalendarRequest) error {
+	q := &scheduler.SetCalendar{RequestID: req.RequestID, Name: req.Name, Country: req.Country, Forget: req.Forget}
+	for _, name := range req.Weekend {
 		day := slices.IndexFunc(weekdays, func(short string) bool { return strings.HasPrefix(strings.ToLower(name), short) })
 		if day < 0 {
 			b.Invalid("weekend", "days of the week, from mon to sun")
 		}
 		q.Weekend = append(q.Weekend, day)
 	}
-	q.NoWeekend, q.Days = b.Has("weekend") && len(weekend) == 0, calendarDays(days)
-	if file != nil {
+	q.NoWeekend, q.Days = b.Has("weekend") && len(req.Weekend) == 0, calendarDays(req.Days)
+	if file := req.Import; file != nil {
 		q.Import = &state.CalendarImport{File: file.File, Days: calendarDays(file.Days), Until: file.Until}
 	}
-	return s.changeCalendar(w, r, b, q, &q.RequestID)
+	if err := b.Err(); err != nil {
+		return err
+	}
+	_, err := s.decideOnce(w, r, q, &q.RequestID)
+	return err
 }
 
 func calendarDays(given []apitype.CalendarDay) (days []state.CalendarDay) {
@@ -100,22 +92,8 @@ func calendarDays(given []apitype.CalendarDay) (days []state.CalendarDay) {
 	return days
 }
 
-func (s *Server) deleteCalendar(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.DeleteCalendar{RequestID: b.RequestID(), Name: b.RequiredString("name", fields.PlainText, fields.MaxName)}
-	return s.changeCalendar(w, r, b, q, &q.RequestID)
-}
-
-func (s *Server) changeCalendar(w http.ResponseWriter, r *http.Request, b *fields.Object, q scheduler.Request, id *string) error {
-	if err := b.Err(); err != nil {
-		return err
-	}
-	if _, err := s.decideOnce(w, r, q, id); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+func (s *Server) deleteCalendar(w http.ResponseWriter, r *http.Request, req *apitype.CalendarRequest) error {
+	q := &scheduler.DeleteCalendar{RequestID: req.RequestID, Name: req.Name}
+	_, err := s.decideOnce(w, r, q, &q.RequestID)
+	return err
 }

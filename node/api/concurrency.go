@@ -108,36 +108,31 @@ func countWaiting(v *state.View, workspace string, limits *scheduler.Limits, of 
 	}
 }
 
-func (s *Server) setConcurrency(w http.ResponseWriter, r *http.Request) error {
-	return s.changeLimit(w, r, false)
-}
-
-func (s *Server) clearConcurrency(w http.ResponseWriter, r *http.Request) error {
-	return s.changeLimit(w, r, true)
-}
-
-func (s *Server) changeLimit(w http.ResponseWriter, r *http.Request, clearing bool) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
+func (s *Server) setConcurrency(w http.ResponseWriter, r *http.Request, req *apitype.SetConcurrencyRequest) error {
+	if (req.Limit == nil) == (req.Rate == nil) {
+		return invalid("limit", "invalid", "give either a limit or a rate")
 	}
-	q := &scheduler.SetLimit{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, fields.MaxName),
+	return s.changeLimit(w, r, req, false)
+}
+
+func (s *Server) clearConcurrency(w http.ResponseWriter, r *http.Request, b *fields.Object, _ *apitype.ClearConcurrencyRequest) error {
+	var all apitype.SetConcurrencyRequest // a limit or rate has no effect, but must be valid
+	if b.Decode(&all); b.Err() != nil {
+		return b.Err()
+	}
+	return s.changeLimit(w, r, &all, true)
+}
+
+func (s *Server) changeLimit(w http.ResponseWriter, r *http.Request, req *apitype.SetConcurrencyRequest, clearing bool) (err error) {
+	q := &scheduler.SetLimit{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Most: valueOr(req.Limit, 0),
 		Clear: clearing, By: PrincipalOf(r.Context()).Label()}
-	var rate string
-	b.Field("limit", &q.Most)
-	b.Field("rate", &rate)
-	if b.Err() == nil {
-		if !clearing && b.Has("limit") == b.Has("rate") {
-			return invalid("limit", "invalid", "give either a limit or a rate")
-		}
-		if b.Has("rate") {
-			if q.Rate, err = scheduler.ParseRate(rate); err != nil {
-				return err
-			}
-		}
-		if err := q.Check(); err != nil {
+	if req.Rate != nil {
+		if q.Rate, err = scheduler.ParseRate(*req.Rate); err != nil {
 			return err
 		}
 	}
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+	if err := q.Check(); err != nil {
+		return err
+	}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }

@@ -74,18 +74,11 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, h
 	return doc
 }
 
-func (s *Server) deploy(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.Deploy{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.DeploymentName, fields.MaxName),
-		BlobKey: b.RequiredString("bundle", fields.PlainText, fields.MaxName), By: PrincipalOf(r.Context()).Label()}
-	b.Field("expects", &q.Expects)
-	b.Field("replace", &q.Replace)
-	b.Field("script", &q.Script)
-	b.Field("repair", &q.Repair)
-	if b.Field("modules", &q.Imports); len(q.Imports) == 0 {
+func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeployRequest) (*apitype.Deployed, error) {
+	q := &scheduler.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
+		BlobKey: req.Bundle, By: PrincipalOf(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
+		Replace: req.Replace, Script: req.Script, Repair: req.Repair, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
+	if len(q.Imports) == 0 {
 		b.Missing("modules")
 	}
 	for _, m := range q.Imports {
@@ -93,34 +86,28 @@ func (s *Server) deploy(w http.ResponseWriter, r *http.Request) error {
 			b.Invalid("modules", "names of modules, as in import statements")
 		}
 	}
-	if b.Has("environment") {
-		q.Environment = b.Raw("environment")
-	}
 	if q.BlobKey != "" && blob.CheckKey(q.BlobKey) != nil {
 		b.Invalid("bundle", "the key of a blob: the SHA-256 of its content, 64 digits in hex")
 	}
-	return s.introduce(w, r, b, q)
+	if err := b.Err(); err != nil {
+		return nil, err
+	}
+	return s.introduce(w, r, q)
 }
 
-func (s *Server) rollback(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.Deploy{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.DeploymentName, fields.MaxName),
-		By: PrincipalOf(r.Context()).Label()}
-	b.Field("expects", &q.Expects)
-	b.Field("version", &q.From)
+func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RollbackRequest) (*apitype.Deployed, error) {
+	q := &scheduler.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
+		By: PrincipalOf(r.Context()).Label(), Expects: req.Expects, From: req.Version}
 	if err := b.Err(); err != nil {
-		return err
+		return nil, err
 	}
 	reading, err := s.readWorkspace(w, r, q.Workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	d := reading.View.Deployment(q.Workspace, q.Name)
 	if d == nil {
-		return notFound("deployment", q.Name)
+		return nil, notFound("deployment", q.Name)
 	}
 	if q.Expects == 0 {
 		q.Expects = d.Current().Number
@@ -132,19 +119,19 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request) error {
 			refusal.Message = "version " + decimal(q.From) + " of " + q.Name + " is not kept, or is the current one"
 		}
 		refusal.Hint = "'coflux deployments' lists those that are"
-		return refusal
+		return nil, refusal
 	}
 	q.From, q.BlobKey, q.Imports, q.Environment = version.Number, version.BlobKey, version.Imports, version.Environment
-	return s.introduce(w, r, b, q)
+	if b.Decode(&req.RenameOptions); b.Err() != nil {
+		return nil, b.Err()
+	}
+	q.ConfirmRenames, q.CarryOver = req.ConfirmRenames, req.CarryOver
+	return s.introduce(w, r, q)
 }
 
-func (s *Server) removeDeployment(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.RemoveDeployment{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.DeploymentName, fields.MaxName)}
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+func (s *Server) removeDeployment(w http.ResponseWriter, r *http.Request, req *apitype.RemoveDeploymentRequest) error {
+	q := &scheduler.RemoveDeployment{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 // before gives an older version of a deployment: the one with the number, or for 0 the newest that has other code than the current one.
@@ -159,38 +146,32 @@ func before(d *state.Deployment, number int) *state.DeployedVersion {
 }
 
 // introduce has this node import the code of a version. If it can, the version becomes the current one.
-func (s *Server) introduce(w http.ResponseWriter, r *http.Request, b *fields.Object, q *scheduler.Deploy) error {
-	b.Field("confirmRenames", &q.ConfirmRenames)
-	b.Field("carryOver", &q.CarryOver)
-	if err := b.Err(); err != nil {
-		return err
-	}
+func (s *Server) introduce(w http.ResponseWriter, r *http.Request, q *scheduler.Deploy) (*apitype.Deployed, error) {
 	reading, err := s.readWorkspace(w, r, q.Workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := q.Outdated(reading.View); err != nil {
-		return err
+		return nil, err
 	}
 	ctx, done, err := s.lasting(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer done()
 	modules, size, release, err := s.Modules.TryCode(ctx, reading.View.Workspace(q.Workspace), apitype.DeploymentCode{Deployment: q.Name, Bundle: q.BlobKey, Imports: q.Imports, Environment: q.Environment})
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(decideTime + replyTime)) // also for an error, which would be lost
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer release()
 	q.Modules, q.Size = modules, size
 	answer, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := s.settled(r.Context(), w); err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, apitype.Deployed{Name: q.Name, Version: answer.Version})
-	return nil
+	return &apitype.Deployed{Name: q.Name, Version: answer.Version}, nil
 }

@@ -77,43 +77,36 @@ func (c scope) offers(v *state.View, workspace, module, target string) (f apityp
 }
 
 // startAtDesk starts a run. Unlike a submission, it takes no options, and no arguments but JSON.
-func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.StartAtDesk{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName),
-		Module: b.RequiredString("module", fields.ModuleName, fields.MaxName), Target: b.RequiredString("target", fields.TargetName, fields.MaxName)}
-	var values map[string]json.RawMessage
-	b.Field("values", &values)
+func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeskStartRequest) (*apitype.DeskStarted, error) {
+	q := &scheduler.StartAtDesk{RequestID: req.RequestID, Workspace: req.WorkspaceID,
+		Module: req.Module, Target: req.Target}
 	named := map[string]argument{}
-	for name, text := range values {
+	for name, text := range req.Values {
 		named[name] = parseArgument(b, "values."+name, []string{"json", string(text)})
 	}
 	if err := b.Err(); err != nil {
-		return err
+		return nil, err
 	}
 	f, err := s.offered(r, q)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	arguments, err := bindArguments(q.Target, f.Parameters, nil, named)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for i, a := range arguments {
 		v, err := s.store(r.Context(), a)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		q.Arguments, q.Parameters = append(q.Arguments, v), append(q.Parameters, f.Parameters[i].Name)
 	}
 	answer, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, apitype.DeskStarted{RunID: answer.RunID})
-	return nil
+	return &apitype.DeskStarted{RunID: answer.RunID}, nil
 }
 
 // offered gives the newest definition of the workflow that is to be started. One that is not shared with the caller does not exist.
@@ -157,38 +150,24 @@ func (s *Server) ownRun(w http.ResponseWriter, r *http.Request, id string) (*sta
 	return v, row, err
 }
 
-func (s *Server) stopAtDesk(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.StopAtDesk{Run: b.RequiredString("runId", fields.PlainText, fields.MaxName)}
-	if err := b.Err(); err != nil {
-		return err
-	}
+func (s *Server) stopAtDesk(w http.ResponseWriter, r *http.Request, req *apitype.DeskRunRequest) error {
+	q := &scheduler.StopAtDesk{Run: req.RunID}
 	if _, _, err := s.ownRun(w, r, q.Run); err != nil {
 		return err
 	}
-	if _, err := s.decideFor(w, r, q); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	_, err := s.decideFor(w, r, q)
+	return err
 }
 
 // wishMail has a mail sent at the end of a run.
-func (s *Server) wishMail(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.WishMail{Run: b.RequiredString("runId", fields.PlainText, fields.MaxName)}
-	to, unread := mail.ParseAddress(b.RequiredString("to", fields.PlainText, fields.MaxName))
+func (s *Server) wishMail(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeskMailRequest) error {
+	q := &scheduler.WishMail{Run: req.RunID}
+	to, unread := mail.ParseAddress(req.To)
 	if unread != nil && !b.Failed("to") {
 		b.Reject("to", "invalid", "this is no mail address: write it like ann@example.com")
 	}
-	at := "/"
-	if b.Field("at", &at); len(at) > 200 || !pagePath.MatchString(at) {
+	at := valueOr(req.At, "/")
+	if len(at) > 200 || !pagePath.MatchString(at) {
 		b.Invalid("at", "the path of the page, such as /flows/")
 	}
 	if err := b.Err(); err != nil {
@@ -202,11 +181,8 @@ func (s *Server) wishMail(w http.ResponseWriter, r *http.Request) error {
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "no mail can be sent from here", Hint: "tell the person who gave you the address: " + err.Error()}
 	}
 	q.To, q.Link = to.Address, s.deskLink(r, at, row)
-	if _, err := s.decideFor(w, r, q); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	_, err = s.decideFor(w, r, q)
+	return err
 }
 
 // deskLink is the address of the page about a run, as the client has called this node. It is "" for a name that the node does not have: a mail of

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -23,25 +22,18 @@ func onlyALink() *apitype.Error {
 }
 
 // openLink makes a browser remember the token of a link, for the requests that name it with link=ID.
-func (s *Server) openLink(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	token, _, _ := strings.Cut(b.RequiredString("token", fields.PlainText, 200), visitorMark)
-	if err := b.Err(); err != nil {
-		return err
-	}
+func (s *Server) openLink(w http.ResponseWriter, r *http.Request, req *apitype.OpenLinkRequest) (*apitype.OpenedLink, error) {
+	token, _, _ := strings.Cut(req.Token, visitorMark)
 	visitor := token + visitorMark + rand.Text()
 	asked := r.Clone(r.Context())
 	asked.Header.Set("Authorization", "Bearer "+visitor)
 	by, err := s.authenticate(asked)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	noteOf(r).by(by)
 	if !by.IsLink() {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this is not the token of a link", Hint: "make one with 'coflux links create'"}
+		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this is not the token of a link", Hint: "make one with 'coflux links create'"}
 	}
 	remembered := cookie(s.Meshes()[0], visitor, int(3*sessionTime/time.Second))
 	remembered.Name = linkCookie(by.Token)
@@ -49,6 +41,5 @@ func (s *Server) openLink(w http.ResponseWriter, r *http.Request) error {
 		remembered.Value = old.Value
 	}
 	http.SetCookie(w, remembered)
-	writeJSON(w, http.StatusOK, apitype.OpenedLink{Link: by.Token})
-	return nil
+	return &apitype.OpenedLink{Link: by.Token}, nil
 }

@@ -6,26 +6,14 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // drainNode keeps new work away from a node or worker, or lets it take work again.
-func (s *Server) drainNode(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	request := &scheduler.DrainNode{Node: b.RequiredString("node", fields.PlainText, fields.MaxName)}
-	b.Field("back", &request.Back)
-	if err := b.Err(); err != nil {
-		return err
-	}
-	if _, err := s.decideFor(w, r, request); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+func (s *Server) drainNode(w http.ResponseWriter, r *http.Request, req *apitype.DrainNodeRequest) error {
+	request := &scheduler.DrainNode{Node: req.Node, Back: req.Back}
+	_, err := s.decideFor(w, r, request)
+	return err
 }
 
 // namedRuns is how many runs a drain names.

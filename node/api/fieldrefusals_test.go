@@ -99,11 +99,11 @@ func recordFieldRefusals(t *testing.T, to route) string {
 		}
 		last, lastResponse = f.path, response
 	}
-	e := exchangeOf(name)
+	e := routeNamed(name)
 	for _, f := range queryFaults(valid.path, fieldsOf(e.query)) {
 		record(f, question{valid.method, f.value.(string), valid.body})
 	}
-	if fields := fieldsOf(e.takes); fields != nil {
+	if fields := fieldsOf(e.body); fields != nil {
 		for _, f := range g.objectFaults("", g.fields(fields), fields) {
 			if to.path == "/api/add_issuer" && f.value.(object)["keys"] == nil {
 				continue // valid, and would make the node contact the issuer
@@ -243,7 +243,7 @@ func (g *faultGenerator) faults(path string, schema object) []fault {
 		out = append(out, fault{path, jsonText(value), value})
 	}
 	for _, form := range forms {
-		if items, ok := form["items"].(object); ok && form["minItems"] == 2 { // a givenArgument
+		if items, ok := form["items"].(object); ok && form["minItems"] == 2 { // a apitype.Argument
 			out = append(out, wrapFaults(g.faults(path+"[1]", items), func(v any) any { return []any{"json", v} })...)
 		} else if ok {
 			out = append(out, wrapFaults(g.faults(path+"[0]", items), func(v any) any { return []any{v} })...)

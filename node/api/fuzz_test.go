@@ -69,7 +69,7 @@ func FuzzBodies(f *testing.F) {
 
 // optional are all fields that a body may have and need not.
 func optional(to route) (names []string) {
-	for _, f := range fieldsOf(exchangeOf(to.method + " " + to.path).takes) {
+	for _, f := range fieldsOf(to.body) {
 		if !f.required {
 			names = append(names, f.name)
 		}

@@ -196,7 +196,7 @@ func TestRoutes(t *testing.T) {
 	// Reads with a body, as ids of inputs have a slash, and those of runs are many.
 	asked := map[string]bool{"/api/get_input": true, "/api/await_runs": true, "/api/login": true, "/api/logout": true, "/api/open_link": true}
 	for _, r := range routes {
-		if r.needs.role == "" || r.handle == nil || r.doc == "" || seen[r.method+r.path] {
+		if r.needs.role == "" || r.handle == nil || r.summary == "" || seen[r.method+r.path] {
 			t.Errorf("%s %s is not a whole row of the table", r.method, r.path)
 		}
 		if r.method != "GET" && r.method != "HEAD" && (r.needs == permRead || r.needs == permOpen) && !asked[r.path] && !strings.HasPrefix(r.path, hookPath) { // a webhook has a secret of its own

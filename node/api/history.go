@@ -69,34 +69,33 @@ func newHistoryDoc(v *state.View, sees scope) *apitype.History {
 	return doc
 }
 
-// historyFields are the settings that setHistory changes.
-var historyFields = []struct{ field, setting string }{
-	{"archiveAfterMs", state.SettingArchiveAfter}, {"keepMs", state.SettingKeepAge}, {"keepRuns", state.SettingKeepRuns}, {"keepBytes", state.SettingKeepBytes},
-}
-
 // setHistory changes how long finished runs stay in memory, always of the mesh, and what is kept of them: of the mesh, of a
 // workspace, or of one workflow of it. What is refused is refused as a whole.
-func (s *Server) setHistory(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	var workspace, workflow string
-	if b.Has("workspaceId") {
-		workspace = b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
-	}
-	if b.Has("workflow") {
-		if workflow = b.RequiredString("workflow", fields.PlainText, 2*fields.MaxName); workspace == "" {
-			b.Missing("workspaceId")
+func (s *Server) setHistory(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SetHistoryRequest) (*apitype.OKResponse, error) {
+	workspace, workflow := req.WorkspaceID, req.Workflow
+	for _, field := range []string{"workspaceId", "workflow"} {
+		if string(b.Raw(field)) == "false" { // as for required strings
+			b.Missing(field)
 		}
 	}
+	if b.Has("workflow") && workspace == "" {
+		b.Missing("workspaceId")
+	}
+	settings := []struct {
+		field, setting string
+		value          *int64
+	}{
+		{"archiveAfterMs", state.SettingArchiveAfter, req.ArchiveAfterMs},
+		{"keepMs", state.SettingKeepAge, req.KeepMs},
+		{"keepRuns", state.SettingKeepRuns, req.KeepRuns},
+		{"keepBytes", state.SettingKeepBytes, req.KeepBytes},
+	}
 	var puts []*scheduler.PutSetting
-	for _, f := range historyFields {
+	for _, f := range settings {
 		if !b.Has(f.field) {
 			continue
 		}
-		put := &scheduler.PutSetting{Name: f.setting}
-		b.Field(f.field, &put.Value)
+		put := &scheduler.PutSetting{Name: f.setting, Value: valueOr(f.value, 0)}
 		switch {
 		case f.setting == state.SettingKeepBytes && workflow != "":
 			b.Reject(f.field, "not_scoped", f.field+" holds for a whole workspace, not for one workflow")
@@ -109,23 +108,22 @@ func (s *Server) setHistory(w http.ResponseWriter, r *http.Request) error {
 		b.Reject("archiveAfterMs", "required", "nothing to change: give archiveAfterMs, keepMs, keepRuns or keepBytes")
 	}
 	if err := b.Err(); err != nil {
-		return err
+		return nil, err
 	}
 	if workspace != "" {
 		if err := s.checkWorkspace(r.Context(), r, workspace); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	for _, put := range puts { // all or nothing
 		if err := put.Check(); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	for _, put := range puts {
 		if _, err := s.decideFor(w, r, put); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	writeJSON(w, http.StatusOK, map[string]bool{"ok": true})
-	return nil
+	return &apitype.OKResponse{OK: true}, nil
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/node/value/schema"
@@ -90,39 +89,31 @@ func newInputsDoc(v *state.View, workspace string, limit int) (doc map[string]ap
 }
 
 // input shows one input as a topic.
-func (s *Server) input(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) input(w http.ResponseWriter, r *http.Request) (*inputDoc, error) {
 	return s.showInput(w, r, r.PathValue("input"), true)
 }
 
 // getInput shows one input, asked with a body.
-func (s *Server) getInput(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	id := b.RequiredString("inputId", fields.PlainText, fields.MaxName)
-	if err := b.Err(); err != nil {
-		return err
-	}
-	return s.showInput(w, r, id, false)
+func (s *Server) getInput(w http.ResponseWriter, r *http.Request, req *apitype.GetInputRequest) (*inputDoc, error) {
+	return s.showInput(w, r, req.InputID, false)
 }
 
-func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, topic bool) error {
+func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, topic bool) (*inputDoc, error) {
 	sees, err := s.scope(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	reading, err := s.read(w, r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	reading.View, err = s.besideInput(r.Context(), reading.View, id)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	in, err := sees.input(reading.View, id)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	doc := newInputDoc(reading.View, in)
 	if topic {
@@ -134,11 +125,10 @@ func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, to
 	}
 	if doc.Response != nil && in.Response.Value != nil {
 		if doc.Response.Value, err = s.plainValue(r.Context(), in.Response.Value); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return doc, nil
 }
 
 // plainValue reads an answer from where it lies; nil for null.
@@ -264,36 +254,30 @@ func (s *Server) findInput(r *http.Request, id string) (*state.Input, error) {
 }
 
 // respondInput answers an input with any JSON that its schema takes.
-func (s *Server) respondInput(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.RespondInput{Input: b.RequiredString("inputId", fields.PlainText, fields.MaxName), RequestID: b.RequestID()}
-	if err := b.Err(); err != nil {
-		return err
-	}
+func (s *Server) respondInput(w http.ResponseWriter, r *http.Request, req *apitype.RespondInputRequest) (*struct{}, error) {
+	q := &scheduler.RespondInput{Input: req.InputID, RequestID: req.RequestID}
 	in, err := s.findInput(r, q.Input)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if in.Response == nil { // otherwise there is nothing to be checked: it is refused, or a repeat
-		text := b.Raw("value")
+		text := req.Value
 		if text == nil {
 			text = json.RawMessage("null")
 		}
 		if err := checkAnswer(in, text); err != nil {
-			return err
+			return nil, err
 		}
 		var compact bytes.Buffer
 		if err := json.Compact(&compact, text); err != nil {
-			return err
+			return nil, err
 		}
 		if q.Value, err = s.StoreValue(r.Context(), compact.Bytes()); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return s.endInput(w, r, q, &q.RequestID)
+	_, err = s.decideOnce(w, r, q, &q.RequestID)
+	return &struct{}{}, err
 }
 
 // checkAnswer refuses what does not fit the schema of an input.
@@ -317,25 +301,11 @@ func checkAnswer(in *state.Input, text []byte) error {
 }
 
 // dismissInput ends an input without an answer.
-func (s *Server) dismissInput(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.DismissInput{Input: b.RequiredString("inputId", fields.PlainText, fields.MaxName), RequestID: b.RequestID()}
-	if err := b.Err(); err != nil {
-		return err
-	}
+func (s *Server) dismissInput(w http.ResponseWriter, r *http.Request, req *apitype.DismissInputRequest) (*struct{}, error) {
+	q := &scheduler.DismissInput{Input: req.InputID, RequestID: req.RequestID}
 	if _, err := s.findInput(r, q.Input); err != nil {
-		return err
+		return nil, err
 	}
-	return s.endInput(w, r, q, &q.RequestID)
-}
-
-func (s *Server) endInput(w http.ResponseWriter, r *http.Request, q scheduler.Request, id *string) error {
-	if _, err := s.decideOnce(w, r, q, id); err != nil {
-		return err
-	}
-	writeJSON(w, http.StatusOK, struct{}{})
-	return nil
+	_, err := s.decideOnce(w, r, q, &q.RequestID)
+	return &struct{}{}, err
 }

@@ -182,36 +182,23 @@ func (s *Server) issuers(w http.ResponseWriter, r *http.Request) error {
 }
 
 // addIssuer asks the provider for its keys, unless they are given, so that a wrong address is noticed at once.
-func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	var secret string
-	var grants []apitype.Grant
-	q := &scheduler.AddIssuer{URL: b.RequiredString("url", fields.PlainText, 200), ClientID: b.String("clientId", fields.PlainText, 200)}
-	b.Field("clientSecret", &secret)
-	b.Field("audiences", &q.Audiences)
-	if b.Field("grants", &grants); !b.Has("grants") {
-		b.Missing("grants")
-	}
-	for _, g := range grants {
+func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request, req *apitype.AddIssuerRequest) error {
+	q := &scheduler.AddIssuer{URL: req.URL, ClientID: req.ClientID, Audiences: req.Audiences}
+	for _, g := range req.Grants {
 		if len(g.Workspaces) == 0 {
 			g.Workspaces = []string{scheduler.Everywhere}
 		}
 		q.Grants = append(q.Grants, state.Grant(g))
 	}
-	if err := b.Err(); err != nil {
-		return err
-	}
+	var err error
 	if q.Project, err = s.namedProject(r); err != nil {
 		return err
 	}
 	if err := openid.CheckURL(q.URL); err != nil {
 		return invalid("url", "invalid", err.Error())
 	}
-	if q.Fixed = b.Has("keys"); q.Fixed {
-		q.Keys, err = openid.ParseKeys(b.Raw("keys"))
+	if q.Fixed = req.Keys != nil; q.Fixed {
+		q.Keys, err = openid.ParseKeys(req.Keys)
 	} else {
 		q.Keys, err = s.providers.Keys(r.Context(), q.URL)
 	}
@@ -220,8 +207,8 @@ func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request) error {
 		e.Hint = "check the address; if this node cannot reach the issuer, give its keys in a file"
 		return e
 	}
-	if secret != "" {
-		q.ClientSecret = s.Secrets.Seal("", issuerSecret(q.URL), secret)
+	if req.ClientSecret != "" {
+		q.ClientSecret = s.Secrets.Seal("", issuerSecret(q.URL), req.ClientSecret)
 	}
 	if err := s.changeIssuers(w, r, q); err != nil {
 		return err
@@ -233,15 +220,8 @@ func (s *Server) addIssuer(w http.ResponseWriter, r *http.Request) error {
 // issuerSecret is the name under which the client secret for an issuer is encrypted.
 func issuerSecret(url string) string { return "issuer " + url }
 
-func (s *Server) removeIssuer(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.RemoveIssuer{URL: b.RequiredString("url", fields.PlainText, 200)}
-	if err := b.Err(); err != nil {
-		return err
-	}
+func (s *Server) removeIssuer(w http.ResponseWriter, r *http.Request, req *apitype.RemoveIssuerRequest) error {
+	q := &scheduler.RemoveIssuer{URL: req.URL}
 	reading, err := s.read(w, r)
 	if err != nil {
 		return err
@@ -258,9 +238,5 @@ func (s *Server) changeIssuers(w http.ResponseWriter, r *http.Request, q schedul
 	if _, err := s.decideFor(w, r, q); err != nil {
 		return err
 	}
-	if err := s.settled(r.Context(), w); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return s.settled(r.Context(), w)
 }

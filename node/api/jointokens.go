@@ -7,6 +7,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -17,29 +18,22 @@ const (
 )
 
 // createJoinToken lets machines join the mesh.
-func (s *Server) createJoinToken(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	uses, seconds := JoinUses, int64(JoinFor/time.Second)
-	b.Field("uses", &uses)
-	b.Field("ttl", &seconds)
+func (s *Server) createJoinToken(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateJoinTokenRequest) (*apitype.JoinToken, error) {
+	uses, seconds := valueOr(req.Uses, JoinUses), valueOr(req.TTL, int64(JoinFor/time.Second))
 	if seconds < 1 || seconds > 1<<32 {
 		b.Invalid("ttl", "1 to 4294967296 seconds")
 	}
 	if err := b.Err(); err != nil {
-		return err
+		return nil, err
 	}
 	token, doc := trust.NewToken(trust.JoinPrefix, s.Meshes()[0]), s.Nodes.List(r.Context())
 	expires := time.Now().Add(time.Duration(seconds) * time.Second)
 	if _, err := s.decideFor(w, r, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: seconds * 1000}); err != nil {
-		return err
+		return nil, err
 	}
 	out := apitype.JoinToken{Token: token.Text(), Uses: uses, ExpiresAt: expires.Unix()}
 	if i := slices.IndexFunc(doc.Nodes, func(n apitype.Node) bool { return n.Self }); i >= 0 {
 		out.Join = doc.Nodes[i].Address
 	}
-	writeJSON(w, http.StatusOK, out)
-	return nil
+	return &out, nil
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/trust"
-	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -42,28 +42,19 @@ func (s *Server) bearer(r *http.Request) string {
 }
 
 // login makes a browser send the token from now on, in a cookie that its pages cannot read.
-func (s *Server) login(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	token := b.RequiredString("token", fields.PlainText, 200)
-	if err := b.Err(); err != nil {
-		return err
-	}
+func (s *Server) login(w http.ResponseWriter, r *http.Request, req *apitype.LoginRequest) (*apitype.LoginResponse, error) {
 	asked := r.Clone(r.Context())
-	asked.Header.Set("Authorization", "Bearer "+token)
+	asked.Header.Set("Authorization", "Bearer "+req.Token)
 	by, err := s.authenticate(asked)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	noteOf(r).by(by)
 	if by.IsLink() {
-		return onlyALink()
+		return nil, onlyALink()
 	}
-	http.SetCookie(w, cookie(s.Meshes()[0], token, int(sessionTime/time.Second)))
-	writeJSON(w, http.StatusOK, map[string]string{"who": by.String(), "role": by.Role})
-	return nil
+	http.SetCookie(w, cookie(s.Meshes()[0], req.Token, int(sessionTime/time.Second)))
+	return &apitype.LoginResponse{Who: by.String(), Role: by.Role}, nil
 }
 
 // logout makes a browser forget its token. A token that was made for a login with a provider is revoked, as only this browser has it.

@@ -79,29 +79,19 @@ func newLogsPage(entries []logEntry, cursor *string, page journal.Page) logsPage
 }
 
 // postLogs keeps lines that a worker's bodies said. The batch's id, if it has one, makes a repeat harmless.
-func (s *Server) postLogs(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) postLogs(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.PostLogsRequest) (*apitype.OKResponse, error) {
 	if _, err := s.project(r); err != nil {
-		return err
-	}
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
+		return nil, err
 	}
 	var entries []journal.Entry
-	if !b.Has("messages") {
-		b.Missing("messages")
-	}
 	b.Field("messages", &entries)
-	var batch string
-	b.Field("batch", &batch)
 	if err := s.checkEntries(r, b, "messages", entries); err != nil {
-		return err
+		return nil, err
 	}
-	if err := s.Logs.Append(batch, entries); err != nil {
-		return notKept(err)
+	if err := s.Logs.Append(req.Batch, entries); err != nil {
+		return nil, notKept(err)
 	}
-	writeJSON(w, http.StatusOK, map[string]bool{"ok": true})
-	return nil
+	return &apitype.OKResponse{OK: true}, nil
 }
 
 func logQuery(r *http.Request) (q journal.Query, err error) {

@@ -22,29 +22,23 @@ const (
 
 // removeNode begins the removal of a node, or tells how far it is: the wish is in the member table, so that it is enough to
 // say it once.
-func (s *Server) removeNode(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	word, destroyed := b.RequiredString("node", fields.PlainText, 200), false
-	b.Field("destroyed", &destroyed)
-	action := b.String("action", fields.PlainText, 10)
+func (s *Server) removeNode(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RemoveNodeRequest) (*apitype.Removal, error) {
+	destroyed, action := req.Destroyed, req.Action
 	if action != "" && action != removalLook && action != removalCancel {
 		b.Invalid("action", removalLook+" or "+removalCancel)
 	}
 	if err := b.Err(); err != nil {
-		return err
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
 	reading, err := s.State.Read(ctx, false)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	m, err := findMember(reading.View, word)
+	m, err := findMember(reading.View, req.Node)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	doc := s.Nodes.List(ctx)
 	i := slices.IndexFunc(doc.Nodes, func(n apitype.Node) bool { return n.ID == m.ID })
@@ -52,16 +46,16 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case action == removalCancel:
 		if _, err := s.decideFor(w, r, &scheduler.KeepMember{ID: m.ID}); err != nil {
-			return err
+			return nil, err
 		}
 		stays = true
 	case action == "" && !m.Removed && (stays || destroyed && !m.Destroyed):
 		if err := mayRemove(reading.View, m, destroyed && i >= 0 && doc.Nodes[i].State != "gone"); err != nil {
-			return err
+			return nil, err
 		}
 		off := i < 0 || doc.Nodes[i].State == "gone" // to remove a dead node is to say that it is dead
 		if _, err := s.decideFor(w, r, &scheduler.RetireMember{ID: m.ID, Off: off, Destroyed: destroyed}); err != nil {
-			return err
+			return nil, err
 		}
 		stays = false
 	}
@@ -70,8 +64,7 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request) error {
 	if out.Removed = m.Removed && !inMesh; !out.Removed && !stays && i >= 0 {
 		out.WaitsFor = doc.Nodes[i].Leaving
 	}
-	writeJSON(w, http.StatusOK, out)
-	return nil
+	return &out, nil
 }
 
 // mayRemove refuses a removal that could never end, and a statement that is wrong.

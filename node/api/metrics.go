@@ -88,28 +88,19 @@ type postedMetric struct {
 }
 
 // postMetrics keeps points of a worker's bodies. The batch's id, if it has one, makes a repeat harmless.
-func (s *Server) postMetrics(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) postMetrics(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.PostMetricsRequest) (*apitype.OKResponse, error) {
 	if _, err := s.project(r); err != nil {
-		return err
-	}
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
+		return nil, err
 	}
 	var posted []postedMetric
-	if !b.Has("entries") {
-		b.Missing("entries")
-	}
 	b.Field("entries", &posted)
-	var batch string
-	b.Field("batch", &batch)
 	var entries []journal.Entry
 	for i, p := range posted {
 		switch {
 		case p.Metric != nil:
 		case p.Key == nil || *p.Key == "" || p.Value == nil || p.At == nil:
 			b.Invalid(fmt.Sprintf("entries.%d", i), "a point, with key, value and at")
-			return b.Err()
+			return nil, b.Err()
 		default:
 			p.Metric = &journal.Metric{Key: *p.Key, Value: *p.Value, At: *p.At}
 		}
@@ -117,13 +108,12 @@ func (s *Server) postMetrics(w http.ResponseWriter, r *http.Request) error {
 		entries = append(entries, p.Entry)
 	}
 	if err := s.checkEntries(r, b, "entries", entries); err != nil {
-		return err
+		return nil, err
 	}
-	if err := s.Metrics.Append(batch, entries); err != nil {
-		return notKept(err)
+	if err := s.Metrics.Append(req.Batch, entries); err != nil {
+		return nil, notKept(err)
 	}
-	writeJSON(w, http.StatusOK, map[string]bool{"ok": true})
-	return nil
+	return &apitype.OKResponse{OK: true}, nil
 }
 
 // define puts the definitions of a run's metrics into documents of its steps.

@@ -21,7 +21,7 @@ var commonParameters = []string{"project", "consistency", "link"}
 // checkDescribed holds a request that was answered, and its reply, against the OpenAPI document. All requests of ask come by here.
 func checkDescribed(t testing.TB, r *http.Request, body string, w *httptest.ResponseRecorder) {
 	t.Helper()
-	e := exchangeOf(r.Method + " " + r.Pattern)
+	e := routeNamed(r.Method + " " + r.Pattern)
 	kind, _, _ := strings.Cut(w.Header().Get("Content-Type"), ";")
 	if e == nil && w.Code < 300 && isRoute(r.URL.Path) && r.Method != http.MethodOptions && r.Method != http.MethodHead {
 		t.Errorf("%s %s was answered by %q, which is not described", r.Method, r.URL.Path, r.Pattern)
@@ -32,24 +32,24 @@ func checkDescribed(t testing.TB, r *http.Request, body string, w *httptest.Resp
 	operation := "/paths/" + strings.NewReplacer("...", "", "~", "~0", "/", "~1").Replace(r.Pattern) + "/" + strings.ToLower(r.Method)
 	if w.Code >= 300 {
 		if kind == "application/json" && r.Pattern != "/readyz" {
-			fits(t, operation+"/responses/default/content/application~1json/schema", "the refusal by "+e.route, w.Body.String())
+			fits(t, operation+"/responses/default/content/application~1json/schema", "the refusal by "+e.name(), w.Body.String())
 		}
 		return
 	}
 	for name := range r.URL.Query() {
 		described := slices.ContainsFunc(fieldsOf(e.query), func(f field) bool { return f.name == name })
 		if !described && !slices.Contains(commonParameters, name) {
-			t.Errorf("%s accepted the parameter %q, which its row in openapi_routes_test.go does not describe", e.route, name)
+			t.Errorf("%s accepted the parameter %q, which its row in routes.go does not describe", e.name(), name)
 		}
 	}
-	if (e.gives == nil) != (w.Code == http.StatusNoContent) {
-		t.Errorf("%s answered with %d, which chapters in openapi_routes_test.go does not say", e.route, w.Code)
+	if (e.reply == nil) != (w.Code == http.StatusNoContent) {
+		t.Errorf("%s answered with %d, which its row in routes.go does not say", e.name(), w.Code)
 	}
 	if kind == "application/json" {
-		fits(t, operation+"/responses/200/content/application~1json/schema", "the reply of "+e.route, w.Body.String())
+		fits(t, operation+"/responses/200/content/application~1json/schema", "the reply of "+e.name(), w.Body.String())
 	}
-	if _, isContent := e.takes.(content); e.takes != nil && !isContent {
-		fits(t, operation+"/requestBody/content/application~1json/schema", "a request that was accepted by "+e.route, body)
+	if _, isContent := e.body.(content); e.body != nil && !isContent {
+		fits(t, operation+"/requestBody/content/application~1json/schema", "a request that was accepted by "+e.name(), body)
 	}
 }
 
@@ -66,7 +66,7 @@ func fits(t testing.TB, place, what, text string) {
 		err = schema.Validate(value)
 	}
 	if err != nil {
-		t.Errorf("%s differs from its description in openapi_routes_test.go and openapi_bodies_test.go: %v\n%.1000s", what, err, text)
+		t.Errorf("%s differs from its description: %v\n%.1000s", what, err, text)
 	}
 }
 
@@ -109,13 +109,13 @@ func closeObjects(v any) {
 	}
 }
 
-// TestFieldsAreDescribed: handlers read the fields of bodies and the parameters of queries by their names, which openapi_bodies_test.go repeats.
+// TestFieldsAreDescribed: the fields and parameters that handlers still read by name are those of the request types.
 func TestFieldsAreDescribed(t *testing.T) {
 	t.Parallel()
 	known := map[string]bool{"project": true, "schedule": true, "watch": true} // a parameter of every request; part of a workflow that is registered
-	for _, c := range chapters {
-		for _, e := range c.exchanges {
-			for _, of := range []any{e.query, e.takes} {
+	for _, c := range sections {
+		for _, e := range c.routes {
+			for _, of := range []any{e.query, e.body} {
 				for _, f := range fieldsOf(of) {
 					known[f.name] = true
 				}
@@ -139,11 +139,11 @@ func TestFieldsAreDescribed(t *testing.T) {
 		for _, m := range read.FindAllStringSubmatch(string(text), -1) {
 			found++
 			if !known[m[1]] {
-				t.Errorf("%s reads the field or parameter %q, which no type in openapi_bodies_test.go has", file, m[1])
+				t.Errorf("%s reads the field or parameter %q, which no request type has", file, m[1])
 			}
 		}
 	}
-	if found < 50 {
+	if found < 20 {
 		t.Errorf("only %d reads of fields were found: does the expression fit the handlers?", found)
 	}
 }
@@ -152,20 +152,20 @@ func TestFieldsAreDescribed(t *testing.T) {
 func TestRequiredFields(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemory(t).server(nil)
-	for _, c := range chapters {
-		for _, e := range c.exchanges {
-			if _, raw := e.takes.(content); raw || e.takes == nil || e.route == "POST /api/set_history" || !strings.HasPrefix(e.route, "POST ") {
+	for _, c := range sections {
+		for _, e := range c.routes {
+			if _, raw := e.body.(content); raw || e.body == nil || e.name() == "POST /api/set_history" || !strings.HasPrefix(e.name(), "POST ") {
 				continue
 			}
-			w := ask(s, "POST", strings.TrimPrefix(e.route, "POST "), "{}")
+			w := ask(s, "POST", strings.TrimPrefix(e.name(), "POST "), "{}")
 			var refusal struct{ Details map[string]string }
 			_ = json.Unmarshal(w.Body.Bytes(), &refusal)
-			for _, f := range fieldsOf(e.takes) {
-				if _, special := oneOf[e.route][f.name]; special && !f.required {
+			for _, f := range fieldsOf(e.body) {
+				if _, special := oneOf[e.name()][f.name]; special && !f.required {
 					continue // that or another field
 				}
 				if missing := refusal.Details[f.name] != ""; missing != f.required {
-					t.Errorf("%s: whether %s is required differs from its description (%s)", e.route, f.name, w.Body)
+					t.Errorf("%s: whether %s is required differs from its description (%s)", e.name(), f.name, w.Body)
 				}
 			}
 		}

@@ -51,10 +51,10 @@ A request that is refused changes nothing. The reply has a status of 400 or more
 func (r description) page() string {
 	out := &strings.Builder{}
 	out.WriteString(pageHead)
-	for _, c := range chapters {
+	for _, c := range sections {
 		fmt.Fprintf(out, "## %s\n\n", c.title)
-		for _, e := range c.exchanges {
-			r.route(out, routeOf(e), e)
+		for _, e := range c.routes {
+			r.route(out, e)
 		}
 	}
 	out.WriteString(errorsHead)
@@ -83,31 +83,31 @@ func (r description) page() string {
 
 // whole tells whether a type is shown where its only route is.
 func (r description) whole(t reflect.Type) bool {
-	return t == reflect.TypeFor[apitype.Error]() || r.schemas.uses[t] == 1 && slices.ContainsFunc(chapters, func(c chapter) bool {
-		return slices.ContainsFunc(c.exchanges, func(e exchange) bool { return reflect.TypeOf(e.takes) == t || reflect.TypeOf(e.gives) == t })
+	return t == reflect.TypeFor[apitype.Error]() || r.schemas.uses[t] == 1 && slices.ContainsFunc(routes, func(e route) bool {
+		return reflect.TypeOf(e.body) == t || reflect.TypeOf(e.reply) == t
 	})
 }
 
-func (r description) route(out *strings.Builder, route route, e exchange) {
-	fmt.Fprintf(out, "### %s %s\n\n%s", route.method, strings.ReplaceAll(route.path, "...", ""), sentence(route.doc))
+func (r description) route(out *strings.Builder, e route) {
+	fmt.Fprintf(out, "### %s %s\n\n%s", e.method, strings.ReplaceAll(e.path, "...", ""), sentence(e.summary))
 	switch {
-	case route.needs == permSuper:
+	case e.needs == permSuper:
 		out.WriteString(" It needs the super token.")
-	case route.needs.all:
-		fmt.Fprintf(out, " It needs the role `%s` for all workspaces.", route.needs.role)
-	case route.needs != permOpen:
-		fmt.Fprintf(out, " It needs the role `%s`.", route.needs.role)
+	case e.needs.all:
+		fmt.Fprintf(out, " It needs the role `%s` for all workspaces.", e.needs.role)
+	case e.needs != permOpen:
+		fmt.Fprintf(out, " It needs the role `%s`.", e.needs.role)
 	}
-	out.WriteString(strings.TrimRight(" "+e.more, " ") + "\n\n")
+	out.WriteString(strings.TrimRight(" "+e.notes, " ") + "\n\n")
 	if e.query != nil {
 		out.WriteString("Parameters:\n\n")
 		r.fields(out, reflect.TypeOf(e.query))
 		out.WriteString("\n")
 	}
-	r.body(out, "Body", e.takes)
-	r.body(out, "Reply", e.gives)
-	if e.live != nil {
-		fmt.Fprintf(out, "Live: each event has %s.\n\n", kindOf(r.schemas.of(reflect.TypeOf(e.live))))
+	r.body(out, "Body", e.body)
+	r.body(out, "Reply", e.reply)
+	if e.events != nil {
+		fmt.Fprintf(out, "Live: each event has %s.\n\n", kindOf(r.schemas.of(reflect.TypeOf(e.events))))
 	}
 }
 

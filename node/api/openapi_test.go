@@ -28,21 +28,6 @@ type object = map[string]any
 
 // TestOpenAPI compares node/docs/openapi.json and http.md with what the table of routes and the types of the documents say.
 func TestOpenAPI(t *testing.T) {
-	for _, r := range routes {
-		if name := r.method + " " + r.path; exchangeOf(name) == nil {
-			t.Errorf("%s is not described: add a row to chapters in openapi_routes_test.go that says what it takes and gives", name)
-		}
-	}
-	for _, c := range chapters {
-		for _, e := range c.exchanges {
-			if !slices.ContainsFunc(routes, func(r route) bool { return r.method+" "+r.path == e.route }) {
-				t.Errorf("chapters in openapi_routes_test.go describes %s, which is no route", e.route)
-			}
-		}
-	}
-	if t.Failed() {
-		return
-	}
 	text := indented(t, openAPI().document)
 	loaded, err := openapi3.NewLoader().LoadFromData(text)
 	if err == nil {
@@ -54,17 +39,6 @@ func TestOpenAPI(t *testing.T) {
 	const test = "./node/api -run TestOpenAPI"
 	reference.Current(t, "openapi.json", string(text), test, *update)
 	reference.Current(t, "http.md", openAPI().page(), test, *update)
-}
-
-func exchangeOf(route string) *exchange {
-	for _, c := range chapters {
-		for i := range c.exchanges {
-			if c.exchanges[i].route == route {
-				return &c.exchanges[i]
-			}
-		}
-	}
-	return nil
 }
 
 func indented(t *testing.T, doc any) []byte {
@@ -89,15 +63,14 @@ type description struct {
 var openAPI = sync.OnceValue(func() description {
 	s := &schemas{components: object{}, types: map[string]reflect.Type{}, uses: map[reflect.Type]int{}, comments: comments()}
 	paths, tags := object{}, []object{}
-	for _, c := range chapters {
+	for _, c := range sections {
 		tags = append(tags, object{"name": c.title})
-		for _, e := range c.exchanges {
-			r := routeOf(e)
+		for _, r := range c.routes {
 			path := strings.ReplaceAll(r.path, "...", "")
 			if paths[path] == nil {
 				paths[path] = object{}
 			}
-			paths[path].(object)[strings.ToLower(r.method)] = s.operation(r, c.title, e)
+			paths[path].(object)[strings.ToLower(r.method)] = s.operation(r, c.title)
 		}
 	}
 	s.complete = true
@@ -114,23 +87,19 @@ var openAPI = sync.OnceValue(func() description {
 	}}
 })
 
-func routeOf(e exchange) route {
-	return routes[slices.IndexFunc(routes, func(r route) bool { return r.method+" "+r.path == e.route })]
-}
-
 var wildcard = regexp.MustCompile(`\{(\w+)(\.\.\.)?\}`)
 
-func (s *schemas) operation(r route, tag string, e exchange) object {
-	op := object{"operationId": operationID(r), "tags": []string{tag}, "summary": sentence(r.doc), "x-role": r.needs.role}
-	if e.more != "" {
-		op["description"] = e.more
+func (s *schemas) operation(r route, tag string) object {
+	op := object{"operationId": operationID(r), "tags": []string{tag}, "summary": sentence(r.summary), "x-role": r.needs.role}
+	if r.notes != "" {
+		op["description"] = r.notes
 	}
 	parameters := []object{}
 	for _, m := range wildcard.FindAllStringSubmatch(r.path, -1) {
 		parameters = append(parameters, object{"name": m[1], "in": "path", "required": true, "schema": object{"type": "string"}})
 	}
-	if e.query != nil {
-		fields := s.fields(reflect.TypeOf(e.query))
+	if r.query != nil {
+		fields := s.fields(reflect.TypeOf(r.query))
 		for _, f := range fields {
 			schema := maps.Clone(f.schema)
 			delete(schema, "description")
@@ -152,29 +121,29 @@ func (s *schemas) operation(r route, tag string, e exchange) object {
 	if len(parameters) > 0 {
 		op["parameters"] = parameters
 	}
-	if e.takes != nil {
+	if r.body != nil {
 		s.asking = true
-		op["requestBody"] = object{"required": true, "content": s.content(e.takes)}
+		op["requestBody"] = object{"required": true, "content": s.content(r.body)}
 		s.asking = false
 	}
-	op["responses"] = s.responses(e)
+	op["responses"] = s.responses(r)
 	return op
 }
 
-func (s *schemas) responses(e exchange) object {
+func (s *schemas) responses(r route) object {
 	refusal := object{"description": "Refused, or failed.", "content": object{"application/json": object{"schema": s.of(reflect.TypeFor[apitype.Error]())}}}
 	switch {
-	case e.gives == nil:
+	case r.reply == nil:
 		return object{"204": object{"description": "Done."}, "default": refusal}
-	case e.gives == content(""):
+	case r.reply == content(""):
 		return object{"200": object{"description": "It is there."}, "default": object{"description": "It is not there, or cannot be found now."}}
-	case e.gives == content("websocket"):
+	case r.reply == content("websocket"):
 		return object{"101": object{"description": "The connection becomes a WebSocket."}, "default": refusal}
 	}
-	body := s.content(e.gives)
-	if e.live != nil {
+	body := s.content(r.reply)
+	if r.events != nil {
 		body["text/event-stream"] = object{"schema": object{"type": "string", "contentMediaType": "application/json", "description": "Each event has data of this form.",
-			"contentSchema": s.of(reflect.TypeOf(e.live))}}
+			"contentSchema": s.of(reflect.TypeOf(r.events))}}
 	}
 	return object{"200": object{"description": "The reply.", "content": body}, "default": refusal}
 }
@@ -216,7 +185,7 @@ type schemas struct {
 	comments   map[string]string // of fields, by package.Type.Field
 }
 
-// comments reads what this package and that of the client say about the fields of their types.
+// comments reads what this package and apitype say about the fields of their types.
 func comments() map[string]string {
 	files, err := filepath.Glob("*.go")
 	if err != nil {
@@ -227,7 +196,7 @@ func comments() map[string]string {
 		panic(err)
 	}
 	out := map[string]string{}
-	for _, file := range slices.Concat(files, shared, []string{"client/repair.go"}) {
+	for _, file := range append(files, shared...) {
 		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
 		if err != nil {
 			panic(err)
@@ -279,6 +248,9 @@ func (s *schemas) fields(t reflect.Type) (out []field) {
 			panic(t.Name() + "." + f.Name + " has no name in JSON")
 		}
 		key := t.Name() + "." + f.Name
+		if other, ok := describedAs[key]; ok {
+			f.Type = reflect.TypeOf(other)
+		}
 		schema := s.of(f.Type)
 		if u, ok := unions[key]; ok {
 			schema = s.union(f.Type, u)
@@ -286,7 +258,7 @@ func (s *schemas) fields(t reflect.Type) (out []field) {
 				schema = nullable(schema)
 			}
 		}
-		omit := strings.Contains(options, "omitempty")
+		omit := options != ""
 		switch {
 		case omit && f.Type.Kind() == reflect.Pointer:
 			schema = s.of(f.Type.Elem()) // it is left out instead of null
@@ -322,7 +294,7 @@ func (s *schemas) of(t reflect.Type) object {
 		return object{}
 	case reflect.TypeFor[apitype.TagValues]():
 		return object{"description": "One value, true, false, or several values.", "anyOf": []object{{"type": "string"}, {"type": "boolean"}, {"type": "array", "items": object{"type": "string"}}}}
-	case reflect.TypeFor[givenArgument]():
+	case reflect.TypeFor[apitype.Argument]():
 		return object{"title": `["json", TEXT]`, "description": "TEXT is the argument as JSON.", "type": "array", "items": object{"type": "string"}, "minItems": 2, "maxItems": 2}
 	}
 	switch t.Kind() {
@@ -370,7 +342,7 @@ func nullable(schema object) object {
 
 // component gives a reference to the schema of a struct, which it makes the first time.
 func (s *schemas) component(t reflect.Type) object {
-	name := cmp.Or(renamed[t.Name()], strings.TrimSuffix(t.Name(), "Doc"))
+	name := cmp.Or(renamed[t.Name()], strings.Replace(strings.TrimSuffix(t.Name(), "Doc"), "Request", "Body", 1))
 	if name == "" {
 		return s.structure(t)
 	}
@@ -420,4 +392,12 @@ func (s *schemas) union(t reflect.Type, u union) object {
 		s.components[u.name] = object{"anyOf": forms}
 	}
 	return object{"$ref": "#/components/schemas/" + u.name}
+}
+
+// routeNamed returns the route with a name such as "GET /healthz", or nil.
+func routeNamed(name string) *route {
+	if i := slices.IndexFunc(routes, func(r route) bool { return r.name() == name }); i >= 0 {
+		return &routes[i]
+	}
+	return nil
 }

@@ -54,7 +54,7 @@ func (s *Server) readStream(w http.ResponseWriter, r *http.Request) error {
 			over()
 		}
 	}()
-	return s.await(w, r, workspace, []string{id.Run}, timeout, func(ctx context.Context, v *state.View) (bool, error) {
+	_, err = s.await(w, r, workspace, []string{id.Run}, timeout, func(ctx context.Context, v *state.View) (bool, error) {
 		v, err := s.Archive.WithRun(ctx, v, id.Run)
 		if err != nil {
 			return false, err
@@ -75,7 +75,13 @@ func (s *Server) readStream(w http.ResponseWriter, r *http.Request) error {
 			page.Ended = newStreamEnd(ending)
 		}
 		return len(page.Items) > 0 || page.Ended != nil, nil
-	}, func(*state.View) any { return page })
+	})
+	if err != nil {
+		return err
+	}
+
+	writeJSON(w, http.StatusOK, page)
+	return nil
 }
 
 // read takes the next items.

@@ -3,28 +3,23 @@ package api
 import (
 	"net/http"
 
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-func (s *Server) registerManifests(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
+func (s *Server) registerManifests(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RegisterManifestsRequest) error {
+	q := &scheduler.RegisterManifests{RequestID: req.RequestID, Workspace: req.WorkspaceID, Worker: req.Worker}
+	q.Modules = definition.ParseManifests(b, "manifests")
+	if err := b.Err(); err != nil {
 		return err
 	}
-	q := &scheduler.RegisterManifests{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)}
-	q.Worker = b.String("worker", fields.WorkerID, fields.MaxName)
-	q.Modules = definition.ParseManifests(b, "manifests")
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-func (s *Server) archiveModule(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.ArchiveModule{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName),
-		Module: b.RequiredString("moduleName", fields.ModuleName, fields.MaxName)}
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+func (s *Server) archiveModule(w http.ResponseWriter, r *http.Request, req *apitype.ArchiveModuleRequest) error {
+	q := &scheduler.ArchiveModule{RequestID: req.RequestID, Workspace: req.WorkspaceID,
+		Module: req.ModuleName}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }

@@ -17,61 +17,49 @@ import (
 )
 
 // repairStep gives a step other arguments or a result, or goes on with the current code.
-func (s *Server) repairStep(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.RepairStep{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Step: b.RequiredString("stepId", fields.PlainText, 200)}
-	var texts map[string]string
-	var result, resultValue *string
-	b.Field("arguments", &texts)
-	b.Field("result", &result)
-	b.Field("resultValue", &resultValue)
-	b.Field("note", &q.Note)
-	b.Field("alone", &q.Alone)
-	b.Field("repeat", &q.Repeat)
-	b.Field("check", &q.Check)
+func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RepairStepRequest) (*apitype.Repaired, error) {
+	q := &scheduler.RepairStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.Step,
+		Note: req.Note, Alone: req.Alone, Repeat: req.Repeat, Check: req.Check}
 	given := map[int]argument{} // by position from 1; 0 is the result
 	read := func(position int, field, text string) {
 		if given[position] = parseArgument(b, field, []string{"json", text}); len(given[position].beside.References) > 0 {
 			b.Invalid(field, "a plain value, without files")
 		}
 	}
-	for key, text := range texts {
+	for key, text := range req.Arguments {
 		if position, err := strconv.Atoi(key); err != nil || position < 1 {
 			b.Invalid("arguments", `JSON texts by their position from 1, as in {"2": "7"}`)
 		} else {
 			read(position, "arguments."+key, text)
 		}
 	}
-	if result != nil {
-		read(0, "result", *result)
+	if b.Has("result") {
+		read(0, "result", req.Result)
 	}
-	if resultValue != nil {
-		a, ok := parseGiven(*resultValue)
-		if !ok || result != nil || slices.ContainsFunc(a.beside.References, func(r state.Reference) bool { return r.Kind != "fragment" }) {
+	if b.Has("resultValue") {
+		a, ok := parseGiven(req.ResultValue)
+		if !ok || b.Has("result") || slices.ContainsFunc(a.beside.References, func(r state.Reference) bool { return r.Kind != "fragment" }) {
 			b.Invalid("resultValue", "a value as the Python client encodes it, without files or handles, in place of result")
 		}
 		given[0] = a
 	}
 	if err := b.Err(); err != nil {
-		return err
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
 	if err := s.checkWorkspace(ctx, r, q.Workspace); err != nil {
-		return err
+		return nil, err
 	}
 	for position, a := range given {
 		if by := PrincipalOf(r.Context()); a.runsCode() && !by.Allows(scheduler.RoleWorker) {
-			return &apitype.Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run any code where it is read: this needs the rights of the role worker, too, and " + by.String() + " has the role " + by.Role,
+			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run any code where it is read: this needs the rights of the role worker, too, and " + by.String() + " has the role " + by.Role,
 				Hint: "give the result as JSON with 'coflux runs repair --value', or use a token with the role admin"}
 		}
 		value, err := s.store(ctx, a)
 		switch {
 		case err != nil:
-			return err
+			return nil, err
 		case position == 0:
 			q.Result = &value
 		default:
@@ -81,10 +69,9 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request) error {
 	slices.SortFunc(q.Arguments, func(a, b state.Argument) int { return cmp.Compare(a.Index, b.Index) })
 	answer, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, apitype.Repaired{ExecutionID: answer.ExecutionID, GoesOn: answer.RunID})
-	return nil
+	return &apitype.Repaired{ExecutionID: answer.ExecutionID, GoesOn: answer.RunID}, nil
 }
 
 func newRepairDoc(r *state.Repair) *apitype.Repair {

@@ -103,3 +103,11 @@ func (s *Server) decideOnce(w http.ResponseWriter, r *http.Request, req schedule
 	noteOf(r).about("requestId", *id)
 	return s.decideFor(w, r, req)
 }
+
+// valueOr returns the value of an optional field, or fallback if it is absent.
+func valueOr[T any](field *T, fallback T) T {
+	if field == nil {
+		return fallback
+	}
+	return *field
+}

@@ -9,23 +9,13 @@ import (
 )
 
 // resume ends the pause in which a recovered or restored mesh begins. A repeat changes nothing.
-func (s *Server) resume(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err == nil {
-		err = b.Err()
-	}
-	if err != nil {
-		return err
-	}
+func (s *Server) resume(w http.ResponseWriter, r *http.Request, _ *struct{}) error {
 	for _, n := range s.Nodes.List(r.Context()).Nodes {
 		if n.Role == apitype.RoleOther && n.State == "alive" {
 			return &apitype.Error{Code: scheduler.CodeInContact, Message: "node " + n.Name + " runs another mesh with the same secret: if this mesh was recovered or restored from that one, the same work would run in both",
 				Hint: "stop the nodes that 'coflux nodes' shows with the role 'other mesh' first"}
 		}
 	}
-	if _, err := s.decideFor(w, r, &scheduler.PutSetting{Name: state.SettingPaused, Value: 0}); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	_, err := s.decideFor(w, r, &scheduler.PutSetting{Name: state.SettingPaused, Value: 0})
+	return err
 }

@@ -1,260 +1,415 @@
 package api
 
-import (
-	"net/http"
-	"slices"
-	"strings"
+import "github.com/coflux-mesh/coflux/node/apitype"
 
-	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/coflux-mesh/coflux/scheduler"
-)
-
-// handler answers one request or says why not.
-type handler func(*Server, http.ResponseWriter, *http.Request) error
-
-// route is one row of the table of routes.
-type route struct {
-	method, path string
-	needs        permission
-	handle       handler
-	doc          string
+// section is a group of routes, and a chapter of the reference.
+type section struct {
+	title  string
+	routes []route
 }
 
-// routes is the table of contents: all that can be asked over HTTP.
-var routes = []route{
-	{"GET", "/healthz", permOpen, (*Server).healthz, "whether the process lives: always 200"},
-	{"GET", "/readyz", permOpen, (*Server).readyz, "whether the node can answer: 200 once a leader is known and the node has caught up, otherwise 503"},
-	{"POST", "/api/login", permOpen, (*Server).login, "have a browser remember a token"},
-	{"POST", "/api/logout", permOpen, (*Server).logout, "have it forget the token"},
-	{"GET", "/api/logins", permOpen, (*Server).logins, "the providers with which people can log in on the page"},
-	{"GET", "/login/start", permOpen, (*Server).startLogin, "send a browser to a provider, so that somebody logs in there"},
-	{"GET", loginReturn, permOpen, (*Server).finishLogin, "where the provider sends it back to"},
-	{"GET", "/ca.pem", permOpen, (*Server).authority, "the certificate of the mesh's authority"},
-	{"GET", "/api/discover", permRead, (*Server).discover, "the versions of the node, and what the caller may see"},
-	{"GET", "/api/nodes", permRead, (*Server).nodes, "the nodes of the mesh, as this node sees them"},
-	{"POST", "/api/remove_node", permAdmins, (*Server).removeNode, "take a node out of the mesh for good, or say how far the removal is"},
-	{"POST", "/api/rotate_secret", permAdmins, (*Server).rotateSecret, "give the mesh a new secret, so that nobody gets in with the old one"},
-	{"POST", "/api/create_join_token", permAdmins, (*Server).createJoinToken, "let machines join the mesh"},
-	{"GET", "/api/trace", permRead, (*Server).trace, "when an execution reached each of its stages on this node"},
-	{"POST", "/api/submit_workflow", permSubmit, (*Server).submitWorkflow, "start a run"},
-	{"PUT", "/api/upload_file", permDesk, (*Server).uploadFile, "store a file, so that it can be an argument"},
-	{"POST", "/api/open_link", permOpen, (*Server).openLink, "have a browser remember a link to the desk"},
-	{"GET", "/api/desk", permDesk, (*Server).desk, "what the caller may start at the desk, and has started there"},
-	{"POST", "/api/desk/start", permDesk, (*Server).startAtDesk, "start a run that belongs to the caller"},
-	{"GET", "/api/desk/run", permDesk, (*Server).deskRun, "how a run of the caller stands, with its arguments and its result"},
-	{"GET", "/api/desk/file", permDesk, (*Server).deskFile, "a file in the arguments or the result of a run of the caller"},
-	{"POST", "/api/desk/stop", permDesk, (*Server).stopAtDesk, "cancel a run of the caller"},
-	{"POST", "/api/desk/mail", permDesk, (*Server).wishMail, "send a mail when a run of the caller has ended"},
-	{"POST", "/api/cancel_execution", permSubmit, (*Server).cancelExecution, "cancel an execution, with all that it has called"},
-	{"POST", "/api/rerun_step", permSubmit, (*Server).rerunStep, "run a step again"},
-	{"POST", "/api/repair_step", permSubmit, (*Server).repairStep, "give a step other arguments or a result, and let its workflow go on"},
-	{"GET", "/api/worker", permWorker, (*Server).worker, "attach an agent-only process: a WebSocket"},
-	{"POST", "/api/hold_blobs", permWorker, (*Server).holdBlobs, "keep blobs for an hour, until a row refers to them"},
-	{"POST", "/api/worker_died", permWorker, (*Server).workerDied, "say that a worker has died with all that it ran"},
-	{"POST", "/api/resume", permOperates, (*Server).resume, "let work start again in a mesh that was recovered or restored"},
-	{"POST", "/api/lose_node", permOperates, (*Server).loseNode, "say that the machine of a node that is out of contact is off, so that nothing waits for it"},
-	{"POST", "/api/drain_node", permOperates, (*Server).drainNode, "keep new work away from a node or worker, or let it take work again"},
-	{"POST", "/api/set_lease", permAdmins, (*Server).setLease, "change how long work may be out of contact before it is given up"},
-	{"POST", "/api/create_workspace", permSubmit, (*Server).createWorkspace, "create a workspace"},
-	{"POST", "/api/update_workspace", permOperate, (*Server).updateWorkspace, "rename a workspace, or change what it is based on"},
-	{"POST", "/api/pause_workspace", permOperate, (*Server).pauseWorkspace, "start nothing new in a workspace; running work goes on"},
-	{"POST", "/api/resume_workspace", permOperate, (*Server).resumeWorkspace, "end a pause"},
-	{"POST", "/api/archive_workspace", permOperate, (*Server).archiveWorkspace, "end a workspace for good"},
-	{"POST", "/api/set_secret", permOperate, (*Server).setSecret, "set a secret of a workspace"},
-	{"POST", "/api/delete_secret", permOperate, (*Server).deleteSecret, "forget a secret"},
-	{"POST", "/api/set_concurrency", permOperate, (*Server).setConcurrency, "set how many executions that need a name may run at once"},
-	{"POST", "/api/clear_concurrency", permOperate, (*Server).clearConcurrency, "remove a limit that was set, so that the one in the code counts again"},
-	{"POST", "/api/register_manifests", permSubmit, (*Server).registerManifests, "register the workflows of modules, so that they can be submitted"},
-	{"POST", "/api/archive_module", permSubmit, (*Server).archiveModule, "forget the workflows of a module"},
-	{"GET", "/topics/workspaces/{workspace}/deployments", permRead, (*Server).deployments, "the deployments of a workspace by name, with their versions and nodes"},
-	{"POST", "/api/deploy", permWorker, (*Server).deploy, "have all nodes of a workspace run a new version of some modules"},
-	{"POST", "/api/rollback", permWorker, (*Server).rollback, "go back to an older version of a deployment"},
-	{"POST", "/api/remove_deployment", permWorker, (*Server).removeDeployment, "remove a deployment with all its versions"},
-	{"POST", "/api/create_token", permAdmin, (*Server).createToken, "create a token for a person or a program"},
-	{"POST", "/api/revoke_token", permAdmin, (*Server).revokeToken, "revoke a token"},
-	{"POST", "/api/add_issuer", permAdmins, (*Server).addIssuer, "accept the tokens of an OpenID provider"},
-	{"POST", "/api/remove_issuer", permAdmins, (*Server).removeIssuer, "end the access of all that a provider has vouched for"},
-	{"GET", "/topics/issuers", permAdmins, (*Server).issuers, "the OpenID providers whose tokens are accepted"},
-	{"GET", "/api/audit", permAdmins, (*Server).auditLog, "who did what through which node"},
-	{"GET", "/topics/tokens", permAdmin, (*Server).tokens, "the tokens that are valid"},
-	{"GET", "/topics/workspaces/{workspace}/alerts", permRead, (*Server).alerts, "who is told when something goes wrong"},
-	{"POST", "/api/create_alert", permAdmin, (*Server).createAlert, "tell people when something goes wrong"},
-	{"POST", "/api/test_alert", permAdmin, (*Server).testAlert, "send a notice that says that it is a test"},
-	{"POST", "/api/delete_alert", permAdmin, (*Server).deleteAlert, "delete an alert"},
-	{"GET", "/topics/workspaces/{workspace}/webhooks", permRead, (*Server).webhooks, "the webhooks with their latest calls, without their secrets"},
-	{"POST", "/api/add_webhook", permOperate, (*Server).addWebhook, "give a workflow an address at which a request starts it"},
-	{"POST", "/api/update_webhook", permOperate, (*Server).updateWebhook, "change what a webhook starts, and how"},
-	{"POST", "/api/renew_webhook", permOperate, (*Server).renewWebhook, "give a webhook a new secret"},
-	{"POST", "/api/pause_webhook", permOperate, (*Server).pauseWebhook, "have a webhook refuse requests"},
-	{"POST", "/api/resume_webhook", permOperate, (*Server).resumeWebhook, "end the pause of a webhook"},
-	{"POST", "/api/remove_webhook", permOperate, (*Server).removeWebhook, "remove a webhook"},
-	{"POST", hookPath + "{webhook}", permOpen, (*Server).callWebhook, "start the workflow of a webhook"},
-	{"GET", hookPath + "{webhook}", permOpen, (*Server).checkWebhook, "check that a webhook exists, without starting a run"},
-	{"POST", "/api/rotate_epoch", permSuper, (*Server).rotate, "does nothing, and is here for scripts of Coflux 0.11"},
-	{"POST", "/api/rotate_logs", permSuper, (*Server).rotate, "does nothing, and is here for scripts of Coflux 0.11"},
-	{"POST", "/api/get_input", permRead, (*Server).getInput, "a question, and its answer if there is one"},
-	{"POST", "/api/respond_input", permSubmit, (*Server).respondInput, "answer a question"},
-	{"POST", "/api/dismiss_input", permSubmit, (*Server).dismissInput, "decline to answer a question"},
-	{"POST", "/api/create_schedule", permSubmit, (*Server).createSchedule, "start a workflow again and again, at fixed times"},
-	{"POST", "/api/update_schedule", permSubmit, (*Server).updateSchedule, "change what a schedule starts, and when"},
-	{"POST", "/api/pause_schedule", permSubmit, (*Server).pauseSchedule, "pause a schedule, so that it starts nothing"},
-	{"POST", "/api/resume_schedule", permSubmit, (*Server).resumeSchedule, "end the pause of a schedule"},
-	{"POST", "/api/delete_schedule", permSubmit, (*Server).deleteSchedule, "delete a schedule"},
-	{"POST", "/api/run_schedule", permSubmit, (*Server).runSchedule, "start a run of a schedule at once"},
-	{"GET", "/api/schedule_times", permRead, (*Server).scheduleTimes, "the next due times of a schedule"},
-	{"GET", "/api/due_times", permRead, (*Server).dueTimes, "when all schedules are due in the next hours"},
-	{"GET", "/topics/workspaces/{workspace}/triggers", permRead, (*Server).triggers, "the triggers by name: what they watch, and what they have found"},
-	{"POST", "/api/pause_trigger", permSubmit, (*Server).pauseTrigger, "pause a trigger, so that it starts nothing"},
-	{"POST", "/api/resume_trigger", permSubmit, (*Server).resumeTrigger, "end the pause of a trigger"},
-	{"POST", "/api/forget_trigger", permSubmit, (*Server).forgetTrigger, "empty the memory of a trigger, so that everything is new to it"},
-	{"POST", "/api/look_trigger", permSubmit, (*Server).lookTrigger, "have a trigger look now"},
-	{"POST", "/api/test_trigger", permSubmit, (*Server).testTrigger, "what a trigger would find now; it starts nothing"},
-	{"GET", "/topics/calendars", permRead, (*Server).calendars, "the calendars by name, with their holidays"},
-	{"POST", "/api/set_calendar", permOperates, (*Server).setCalendar, "make or change a calendar, which says on which days schedules run"},
-	{"POST", "/api/delete_calendar", permOperates, (*Server).deleteCalendar, "delete a calendar that no schedule names"},
-	{"GET", "/api/search", permRead, (*Server).search, "find modules, workflows and tasks by their names"},
-	{"GET", "/api/history", permRead, (*Server).history, "how many finished runs are archived, and how long they are kept"},
-	{"POST", "/api/set_history", permAdmin, (*Server).setHistory, "change when finished runs are archived, and how long they are kept"},
-	{"GET", "/api/backup", permAdmins, (*Server).backup, "a backup of the whole mesh, as one file"},
-	{"GET", "/api/runs", permRead, (*Server).listRuns, "the runs of a workspace, the newest first, by state, workflow and time"},
-	{"GET", "/api/days", permRead, (*Server).days, "how many runs of each workflow there were on each of the last days, by state"},
-	{"GET", "/api/costs", permRead, (*Server).costs, "what runs have used, by workflow, task, person, label or node"},
-	{"GET", "/api/costs.csv", permRead, (*Server).costsFile, "the same as a file for spreadsheets"},
-	{"GET", "/api/usual", permRead, (*Server).usual, "how long the tasks of a workflow usually take"},
-	{"GET", "/api/await_run", permRead, (*Server).awaitRun, "wait until a run is over"},
-	{"GET", "/api/read_stream", permRead, (*Server).readStream, "wait for the next items of a stream that a task writes"},
-	{"POST", "/api/await_runs", permRead, (*Server).awaitRuns, "wait until one of several runs is over"},
-	{"GET", "/topics/workspaces", permRead, (*Server).workspaces, "the workspaces, by id"},
-	{"GET", "/topics/workspaces/{workspace}/manifests", permRead, (*Server).manifests, "the registered workflows, by module and name"},
-	{"GET", "/topics/workspaces/{workspace}/schedules", permRead, (*Server).schedules, "the schedules by name, with their next and latest runs"},
-	{"GET", "/topics/workspaces/{workspace}/modules", permRead, (*Server).modules, "the registered workflows with their unfinished runs"},
-	{"GET", "/topics/workspaces/{workspace}/workflows", permRead, (*Server).workflows, "the registered workflows, with how their latest runs went"},
-	{"GET", "/topics/workspaces/{workspace}/workflows/{module}/{target}", permRead, (*Server).workflow, "a workflow with its newest runs"},
-	{"GET", "/topics/workspaces/{workspace}/runs/{run}", permRead, (*Server).run, "a run with all its steps"},
-	{"GET", "/topics/workspaces/{workspace}/runs/{run}/steps", permRead, (*Server).steps, "how the steps of a run stand, in short"},
-	{"GET", "/topics/workspaces/{workspace}/runs/{run}/steps/{step}", permRead, (*Server).step, "one step of a run, with all its attempts"},
-	{"GET", "/topics/workspaces/{workspace}/runs/{run}/steps/{step}/observations", permRead, (*Server).stepObservations, "what a step of a durable run replays"},
-	{"GET", "/topics/workspaces/{workspace}/runs/{run}/steps/{step}/values", permRead, (*Server).stepValues, "what a step needs to run on another machine"},
-	{"GET", "/topics/workspaces/{workspace}/streams/{stream}", permRead, (*Server).showStream, "how a stream stands, with its newest items"},
-	{"GET", "/topics/workspaces/{workspace}/queue", permRead, (*Server).queue, "the executions that wait or run, by id"},
-	{"GET", "/topics/workspaces/{workspace}/inputs", permRead, (*Server).inputs, "the open questions that a run waits for, by id"},
-	{"GET", "/api/why", permRead, (*Server).why, "what a run or a step waits for, and what would free it"},
-	{"GET", "/topics/workspaces/{workspace}/concurrency", permRead, (*Server).concurrency, "how many executions may run at once, by the names that they need"},
-	{"GET", "/topics/workspaces/{workspace}/secrets", permRead, (*Server).secrets, "the secrets of a workspace by name, without their values"},
-	{"GET", "/topics/inputs/{input}", permRead, (*Server).input, "a question, and whether a run waits for the answer"},
-	{"GET", "/topics/asset/{asset}", permRead, (*Server).asset, "the files of an asset"},
-	{"GET", "/topics/workspaces/{workspace}/sessions", permRead, (*Server).sessions, "the nodes and workers that run work of the workspace, by session"},
-	{"GET", "/blobs/{key...}", permRead, (*Server).getBlob, "the content of a blob"},
-	{"HEAD", "/blobs/{key...}", permRead, (*Server).headBlob, "whether a blob exists"},
-	{"PUT", "/blobs/{key...}", permSubmit, (*Server).putBlob, "store a blob; its key is the SHA-256 of its content"},
-	{"GET", "/logs", permRead, (*Server).logs, "the log lines of a run"},
-	{"GET", "/logs/text", permRead, (*Server).logText, "the log of a run as a text file"},
-	{"POST", "/logs", permWorker, (*Server).postLogs, "store log lines of a worker"},
-	{"GET", "/metrics", permRead, (*Server).metrics, "what Prometheus reads; with run or execution, the points that executions have recorded"},
-	{"POST", "/metrics", permWorker, (*Server).postMetrics, "store points of a worker's metrics"},
-	{"GET", "/debug/pprof/{name...}", permAdmins, (*Server).profile, "Go's profiles of this node, with --pprof"},
-}
+// routes are the rows of all sections.
+var routes = func() (all []route) {
+	for _, s := range sections {
+		all = append(all, s.routes...)
+	}
+	return all
+}()
 
-// mux builds one entry per path, so that a wrong method is told from a wrong path.
-func (s *Server) mux() http.Handler {
-	byPath := map[string]map[string]handler{}
-	for _, r := range routes {
-		if byPath[r.path] == nil {
-			byPath[r.path] = map[string]handler{}
-		}
-		byPath[r.path][r.method] = permitted(r)
-	}
-	mux := http.NewServeMux()
-	for path, methods := range byPath {
-		mux.Handle(path, s.serve(dispatch(methods)))
-	}
-	for _, prefix := range []string{"/api/", "/topics/", "/debug/", hookPath} {
-		mux.Handle(prefix, s.serve(unknownPath))
-	}
-	if s.Page != nil {
-		mux.Handle("/", s.Page)
-	} else {
-		mux.Handle("/", s.serve(unknownPath))
-	}
-	return mux
-}
-
-// permitted is the handler of a route for those who may use it.
-func permitted(to route) handler {
-	if to.needs.role == "" {
-		panic("the route " + to.path + " does not say who may use it") // a bug, met by every test
-	}
-	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
-		noteOf(r).takes(to)
-		asked, err := s.allow(r, to.needs)
-		if err == nil {
-			err = to.handle(s, w, asked)
-			r.Body = asked.Body // a body that was read can be read again by passOn
-		}
-		return err
-	}
-}
-
-func unknownPath(_ *Server, _ http.ResponseWriter, r *http.Request) error {
-	return notFound("path", r.URL.Path)
-}
-
-func dispatch(methods map[string]handler) handler {
-	var names []string
-	for m := range methods {
-		names = append(names, m)
-	}
-	if methods["GET"] != nil && methods["HEAD"] == nil {
-		names = append(names, "HEAD")
-	}
-	slices.Sort(names)
-	allow := strings.Join(names, ", ")
-	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
-		h := methods[r.Method]
-		if h == nil && r.Method == http.MethodHead {
-			h = methods[http.MethodGet]
-		}
-		if h == nil {
-			w.Header().Set("Allow", allow)
-			return &apitype.Error{Code: apitype.CodeMethod, Message: "this path does not answer " + fields.Quote(r.Method), Hint: "it answers " + allow}
-		}
-		return h(s, w, r)
-	}
-}
-
-// serve makes an http.Handler of a handler: its error is the reply.
-func (s *Server) serve(h handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		err := h(s, w, r)
-		if isForOthers(err) {
-			err = s.passOn(w, r, err)
-		}
-		if err != nil {
-			s.refuse(w, r, err)
-		}
-	})
-}
-
-// refuse answers with an error. What is internal goes to the log, as the client is not told.
-func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	e := asError(err)
-	noteOf(r).refused(e.Code)
-	if backToDesk(w, r, e) {
-		return
-	}
-	if forwarded(r) {
-		w.Header().Set(errorCode, e.Code)
-	}
-	if e.Code == scheduler.CodeInternal && r.Context().Err() == nil {
-		s.Logger.Error("request failed", "method", r.Method, "path", r.URL.Path, "error", err)
-	}
-	status := statuses[e.Code]
-	if status == 0 {
-		status = http.StatusInternalServerError
-	}
-	if status == http.StatusServiceUnavailable && e.Code != apitype.CodeNoQuorum {
-		w.Header().Set("Retry-After", "1")
-	}
-	writeJSON(w, status, e)
+// sections is the table of routes: all that can be requested over HTTP. The OpenAPI document and the
+// reference are generated from it, in this order.
+var sections = []section{
+	{"Runs", []route{
+		callUnchecked("/api/submit_workflow", permSubmit, (*Server).submitWorkflow,
+			"start a run").
+			withNotes("Options that are left out are those with which the workflow is registered; null turns one off."),
+		raw("GET", "/api/runs", permRead, (*Server).listRuns,
+			"the runs of a workspace, the newest first, by state, workflow and time").
+			withQuery(apitype.RunsQuery{}).withReply(apitype.RunPage{}).
+			withNotes("All parameters that select runs hold together."),
+		raw("GET", "/api/costs", permRead, (*Server).costs,
+			"what runs have used, by workflow, task, person, label or node").
+			withQuery(apitype.CostsQuery{}).withReply(apitype.Costs{}),
+		raw("GET", "/api/costs.csv", permRead, (*Server).costsFile,
+			"the same as a file for spreadsheets").
+			withQuery(apitype.CostsQuery{}).withReply(content("text/csv")),
+		raw("GET", "/api/usual", permRead, (*Server).usual,
+			"how long the tasks of a workflow usually take").
+			withQuery(apitype.UsualQuery{}).withReply(usualDoc{}),
+		raw("GET", "/api/days", permRead, (*Server).days,
+			"how many runs of each workflow there were on each of the last days, by state").
+			withQuery(apitype.DaysQuery{}).withReply(daysDoc{}),
+		raw("GET", "/topics/workspaces/{workspace}/runs/{run}", permRead, (*Server).run,
+			"a run with all its steps").
+			withQuery(apitype.ReadQuery{}).withReply(runDoc{}).withEvents(runEvent{}),
+		raw("GET", "/topics/workspaces/{workspace}/runs/{run}/steps", permRead, (*Server).steps,
+			"how the steps of a run stand, in short").
+			withQuery(apitype.ReadQuery{}).withReply(stepsDoc{}).withEvents(stepsDoc{}).
+			withNotes("This is for lists and timelines of runs with thousands of steps."),
+		raw("GET", "/topics/workspaces/{workspace}/runs/{run}/steps/{step}", permRead, (*Server).step,
+			"one step of a run, with all its attempts").
+			withQuery(apitype.ReadQuery{}).withReply(stepDoc{}),
+		raw("GET", "/topics/workspaces/{workspace}/runs/{run}/steps/{step}/observations", permRead, (*Server).stepObservations,
+			"what a step of a durable run replays").
+			withQuery(apitype.ReadQuery{}).withReply(apitype.StepObservations{}),
+		raw("GET", "/topics/workspaces/{workspace}/runs/{run}/steps/{step}/values", permRead, (*Server).stepValues,
+			"what a step needs to run on another machine").
+			withQuery(apitype.ReadQuery{}).withReply(apitype.StepValues{}),
+		raw("GET", "/api/await_run", permRead, (*Server).awaitRun,
+			"wait until a run is over").
+			withQuery(apitype.AwaitRunQuery{}).withReply(awaited{}),
+		raw("GET", "/api/read_stream", permRead, (*Server).readStream,
+			"wait for the next items of a stream that a task writes").
+			withQuery(apitype.ReadStreamQuery{}).withReply(streamPage{}).
+			withNotes("Who asks counts as a reader of the stream. So a task that waits for its readers goes on."),
+		raw("GET", "/topics/workspaces/{workspace}/streams/{stream}", permRead, (*Server).showStream,
+			"how a stream stands, with its newest items").
+			withQuery(apitype.StreamQuery{}).withReply(streamDoc{}).
+			withNotes("This is for people who look at it: it has at most 100 items, and who asks does not count as a reader."),
+		callUnchecked("/api/await_runs", permRead, (*Server).awaitRuns,
+			"wait until one of several runs is over"),
+		call("/api/cancel_execution", permSubmit, (*Server).cancelExecution,
+			"cancel an execution, with all that it has called"),
+		call("/api/rerun_step", permSubmit, (*Server).rerunStep,
+			"run a step again"),
+		callUnchecked("/api/repair_step", permSubmit, (*Server).repairStep,
+			"give a step other arguments or a result, and let its workflow go on").
+			withNotes("Arguments and results need the role operate. With neither, the run goes on with the current code. If steps that have succeeded would run again, the error is would_repeat."),
+		raw("GET", "/topics/workspaces/{workspace}/queue", permRead, (*Server).queue,
+			"the executions that wait or run, by id").
+			withQuery(apitype.QueueQuery{}).withReply(map[string]apitype.Queued{}),
+		raw("GET", "/api/why", permRead, (*Server).why,
+			"what a run or a step waits for, and what would free it").
+			withQuery(apitype.WhyQuery{}).withReply(apitype.Why{}),
+		raw("GET", "/api/trace", permRead, (*Server).trace,
+			"when an execution reached each of its stages on this node").
+			withQuery(apitype.TraceQuery{}).withReply(apitype.Trace{}),
+	}},
+	{"Workflows", []route{
+		raw("GET", "/topics/workspaces/{workspace}/manifests", permRead, (*Server).manifests,
+			"the registered workflows, by module and name").
+			withQuery(apitype.ReadQuery{}).withReply(map[string]map[string]apitype.Definition{}),
+		raw("GET", "/topics/workspaces/{workspace}/modules", permRead, (*Server).modules,
+			"the registered workflows with their unfinished runs").
+			withQuery(apitype.ReadQuery{}).withReply(map[string]moduleDoc{}),
+		raw("GET", "/topics/workspaces/{workspace}/workflows", permRead, (*Server).workflows,
+			"the registered workflows, with how their latest runs went").
+			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.WorkflowSummary{}),
+		raw("GET", "/topics/workspaces/{workspace}/workflows/{module}/{target}", permRead, (*Server).workflow,
+			"a workflow with its newest runs").
+			withQuery(apitype.ReadQuery{}).withReply(apitype.Workflow{}),
+		raw("GET", "/api/search", permRead, (*Server).search,
+			"find modules, workflows and tasks by their names").
+			withQuery(apitype.SearchQuery{}).withReply(matchesDoc{}),
+		actionUnchecked("/api/register_manifests", permSubmit, (*Server).registerManifests,
+			"register the workflows of modules, so that they can be submitted"),
+		action("/api/archive_module", permSubmit, (*Server).archiveModule,
+			"forget the workflows of a module"),
+	}},
+	{"Webhooks", []route{
+		raw("GET", "/topics/workspaces/{workspace}/webhooks", permRead, (*Server).webhooks,
+			"the webhooks with their latest calls, without their secrets").
+			withQuery(apitype.ReadQuery{}).withReply([]apitype.Webhook{}),
+		callUnchecked("/api/add_webhook", permOperate, (*Server).addWebhook,
+			"give a workflow an address at which a request starts it"),
+		actionUnchecked("/api/update_webhook", permOperate, (*Server).updateWebhook,
+			"change what a webhook starts, and how").
+			withNotes("What is left out stays as it is, and so do the address and the secret."),
+		callUnchecked("/api/renew_webhook", permOperate, (*Server).renewWebhook,
+			"give a webhook a new secret").
+			withNotes("The old one ends at once."),
+		action("/api/pause_webhook", permOperate, (*Server).pauseWebhook,
+			"have a webhook refuse requests"),
+		action("/api/resume_webhook", permOperate, (*Server).resumeWebhook,
+			"end the pause of a webhook"),
+		action("/api/remove_webhook", permOperate, (*Server).removeWebhook,
+			"remove a webhook").
+			withNotes("Its runs go on."),
+		raw("POST", hookPath+"{webhook}", permOpen, (*Server).callWebhook,
+			"start the workflow of a webhook").
+			withQuery(apitype.CallWebhookQuery{}).withBody(content("*/*")).withReply(calledDoc{}).
+			withNotes("It needs the secret of the webhook or a signature, and no token. The body is JSON, a form or a text. The status is 202 if the answer does not have the end of the run. " +
+				"With the sender slack or jira it is 200, and a form from Slack is answered with the result as a Slack message, or with no body."),
+		raw("GET", hookPath+"{webhook}", permOpen, (*Server).checkWebhook,
+			"check that a webhook exists, without starting a run").
+			withQuery(apitype.CallWebhookQuery{}).withReply(calledDoc{}).
+			withNotes("Some senders test a URL this way before they save it. It works for a webhook with sender, signature or deliveryId. For others it gets 405, as does a request with a body, the header Authorization, or another query than the secret."),
+	}},
+	{"Deployments", []route{
+		raw("GET", "/topics/workspaces/{workspace}/deployments", permRead, (*Server).deployments,
+			"the deployments of a workspace by name, with their versions and nodes").
+			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.Deployment{}),
+		callUnchecked("/api/deploy", permWorker, (*Server).deploy,
+			"have all nodes of a workspace run a new version of some modules").
+			withNotes("The node that is asked imports the modules first, so this takes as long as that. Then the version is the current one, and the other nodes of the workspace import it, too. " +
+				"Who deploys can run any code on the nodes, so this needs the role worker."),
+		callUnchecked("/api/rollback", permWorker, (*Server).rollback,
+			"go back to an older version of a deployment").
+			withNotes("It gets a new number. The node that is asked imports it first."),
+		action("/api/remove_deployment", permWorker, (*Server).removeDeployment,
+			"remove a deployment with all its versions").
+			withNotes("Its workflows are not registered any more. This is refused while unfinished executions need it."),
+	}},
+	{"Triggers", []route{
+		raw("GET", "/topics/workspaces/{workspace}/triggers", permRead, (*Server).triggers,
+			"the triggers by name: what they watch, and what they have found").
+			withQuery(apitype.TriggersQuery{}).withReply(map[string]apitype.Trigger{}).
+			withNotes("Only the leader knows the latest looks: a stale answer may be without them."),
+		action("/api/pause_trigger", permSubmit, (*Server).pauseTrigger,
+			"pause a trigger, so that it starts nothing"),
+		action("/api/resume_trigger", permSubmit, (*Server).resumeTrigger,
+			"end the pause of a trigger"),
+		action("/api/forget_trigger", permSubmit, (*Server).forgetTrigger,
+			"empty the memory of a trigger, so that everything is new to it").
+			withNotes("What it has found and not started yet is dropped."),
+		actionUnchecked("/api/look_trigger", permSubmit, (*Server).lookTrigger,
+			"have a trigger look now").
+			withNotes("The answer does not wait for the look."),
+		callUnchecked("/api/test_trigger", permSubmit, (*Server).testTrigger,
+			"what a trigger would find now; it starts nothing").
+			withNotes("The answer takes as long as the look."),
+	}},
+	{"Schedules", []route{
+		raw("GET", "/topics/workspaces/{workspace}/schedules", permRead, (*Server).schedules,
+			"the schedules by name, with their next and latest runs").
+			withQuery(apitype.SchedulesQuery{}).withReply(map[string]scheduleDoc{}),
+		actionUnchecked("/api/create_schedule", permSubmit, (*Server).createSchedule,
+			"start a workflow again and again, at fixed times").
+			withNotes("The workflow must be registered. Either cron or every says when, or each makes it a backfill."),
+		actionUnchecked("/api/update_schedule", permSubmit, (*Server).updateSchedule,
+			"change what a schedule starts, and when").
+			withNotes("What is left out stays as it is. A schedule in the code of a module is changed there."),
+		action("/api/pause_schedule", permSubmit, (*Server).pauseSchedule,
+			"pause a schedule, so that it starts nothing").
+			withNotes("Due times that come meanwhile are skipped."),
+		action("/api/resume_schedule", permSubmit, (*Server).resumeSchedule,
+			"end the pause of a schedule"),
+		action("/api/delete_schedule", permSubmit, (*Server).deleteSchedule,
+			"delete a schedule").
+			withNotes("Its runs go on."),
+		call("/api/run_schedule", permSubmit, (*Server).runSchedule,
+			"start a run of a schedule at once"),
+		raw("GET", "/api/schedule_times", permRead, (*Server).scheduleTimes,
+			"the next due times of a schedule").
+			withQuery(apitype.ScheduleTimesQuery{}).withReply(apitype.ScheduleTimes{}),
+		raw("GET", "/topics/calendars", permRead, (*Server).calendars,
+			"the calendars by name, with their holidays").
+			withQuery(apitype.CalendarsQuery{}).withReply(map[string]apitype.Calendar{}),
+		actionUnchecked("/api/set_calendar", permOperates, (*Server).setCalendar,
+			"make or change a calendar, which says on which days schedules run").
+			withNotes("What is left out stays as it is. The next due times of its schedules move at once."),
+		action("/api/delete_calendar", permOperates, (*Server).deleteCalendar,
+			"delete a calendar that no schedule names"),
+		raw("GET", "/api/due_times", permRead, (*Server).dueTimes,
+			"when all schedules are due in the next hours").
+			withQuery(apitype.DueTimesQuery{}).withReply(aheadDoc{}),
+	}},
+	{"Questions", []route{
+		raw("GET", "/topics/workspaces/{workspace}/inputs", permRead, (*Server).inputs,
+			"the open questions that a run waits for, by id").
+			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.InputSummary{}),
+		get("/topics/inputs/{input}", permRead, (*Server).input,
+			"a question, and whether a run waits for the answer").
+			withQuery(apitype.ReadQuery{}),
+		call("/api/get_input", permRead, (*Server).getInput,
+			"a question, and its answer if there is one"),
+		call("/api/respond_input", permSubmit, (*Server).respondInput,
+			"answer a question"),
+		call("/api/dismiss_input", permSubmit, (*Server).dismissInput,
+			"decline to answer a question"),
+	}},
+	{"Logs and metrics", []route{
+		raw("GET", "/logs", permRead, (*Server).logs,
+			"the log lines of a run").
+			withQuery(apitype.LogsQuery{}).withReply(logsPage{}).withEvents([]logEntry{}),
+		raw("GET", "/logs/text", permRead, (*Server).logText,
+			"the log of a run as a text file").
+			withQuery(apitype.LogTextQuery{}).withReply(content("text/plain")).
+			withNotes("Each line has its time (UTC), its level, and its step. Codes that colour text are left out."),
+		raw("GET", "/metrics", permRead, (*Server).metrics,
+			"what Prometheus reads; with run or execution, the points that executions have recorded").
+			withQuery(apitype.MetricsQuery{}).withReply(apitype.MetricPage{}).withEvents([]apitype.MetricPoint{}).
+			withNotes("What Prometheus reads is about the whole mesh, so a token has to be for all workspaces."),
+	}},
+	{"Files and values", []route{
+		raw("GET", "/topics/asset/{asset}", permRead, (*Server).asset,
+			"the files of an asset").
+			withQuery(apitype.ReadQuery{}).withReply(apitype.Asset{}),
+		raw("GET", "/blobs/{key...}", permRead, (*Server).getBlob,
+			"the content of a blob").
+			withQuery(apitype.BlobQuery{}).withReply(content("application/octet-stream")),
+		raw("HEAD", "/blobs/{key...}", permRead, (*Server).headBlob,
+			"whether a blob exists").
+			withReply(content("")),
+		raw("PUT", "/blobs/{key...}", permSubmit, (*Server).putBlob,
+			"store a blob; its key is the SHA-256 of its content").
+			withBody(content("application/octet-stream")),
+		raw("PUT", "/api/upload_file", permDesk, (*Server).uploadFile,
+			"store a file, so that it can be an argument").
+			withQuery(apitype.UploadFileQuery{}).withBody(content("application/octet-stream")).withReply(apitype.File{}).
+			withNotes("The reply is the JSON argument for a parameter that is annotated with File. A file has at most 5 GiB, and is kept for a day unless a run takes it."),
+	}},
+	{"The desk", []route{
+		raw("GET", "/api/desk", permDesk, (*Server).desk,
+			"what the caller may start at the desk, and has started there").
+			withQuery(apitype.ReadQuery{}).withReply(apitype.Desk{}).
+			withNotes("The roles desk:GROUP and link:MODULE/NAME allow the requests of this chapter and upload_file, and no others. The role submit allows them for all workflows."),
+		callUnchecked("/api/desk/start", permDesk, (*Server).startAtDesk,
+			"start a run that belongs to the caller"),
+		raw("GET", "/api/desk/run", permDesk, (*Server).deskRun,
+			"how a run of the caller stands, with its arguments and its result").
+			withQuery(apitype.DeskRunRequest{}).withReply(apitype.DeskResult{}),
+		raw("GET", "/api/desk/file", permDesk, (*Server).deskFile,
+			"a file in the arguments or the result of a run of the caller").
+			withQuery(apitype.DeskFileQuery{}).withReply(content("application/octet-stream")),
+		action("/api/desk/stop", permDesk, (*Server).stopAtDesk,
+			"cancel a run of the caller"),
+		actionUnchecked("/api/desk/mail", permDesk, (*Server).wishMail,
+			"send a mail when a run of the caller has ended").
+			withNotes("A run has one mail at most."),
+		call("/api/open_link", permOpen, (*Server).openLink,
+			"have a browser remember a link to the desk"),
+	}},
+	{"Workspaces", []route{
+		raw("GET", "/topics/workspaces", permRead, (*Server).workspaces,
+			"the workspaces, by id").
+			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.Workspace{}),
+		call("/api/create_workspace", permSubmit, (*Server).createWorkspace,
+			"create a workspace"),
+		actionUnchecked("/api/update_workspace", permOperate, (*Server).updateWorkspace,
+			"rename a workspace, or change what it is based on"),
+		action("/api/pause_workspace", permOperate, (*Server).pauseWorkspace,
+			"start nothing new in a workspace; running work goes on"),
+		action("/api/resume_workspace", permOperate, (*Server).resumeWorkspace,
+			"end a pause"),
+		action("/api/archive_workspace", permOperate, (*Server).archiveWorkspace,
+			"end a workspace for good"),
+		raw("GET", "/api/history", permRead, (*Server).history,
+			"how many finished runs are archived, and how long they are kept").
+			withQuery(apitype.ReadQuery{}).withReply(apitype.History{}),
+		callUnchecked("/api/set_history", permAdmin, (*Server).setHistory,
+			"change when finished runs are archived, and how long they are kept").
+			withNotes("At least one of the last four fields is needed."),
+		raw("GET", "/topics/workspaces/{workspace}/concurrency", permRead, (*Server).concurrency,
+			"how many executions may run at once, by the names that they need").
+			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.Limit{}),
+		action("/api/set_concurrency", permOperate, (*Server).setConcurrency,
+			"set how many executions that need a name may run at once").
+			withNotes("Either limit or rate is needed."),
+		actionUnchecked("/api/clear_concurrency", permOperate, (*Server).clearConcurrency,
+			"remove a limit that was set, so that the one in the code counts again"),
+		raw("GET", "/topics/workspaces/{workspace}/secrets", permRead, (*Server).secrets,
+			"the secrets of a workspace by name, without their values").
+			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.Secret{}),
+		raw("GET", "/topics/workspaces/{workspace}/alerts", permRead, (*Server).alerts,
+			"who is told when something goes wrong").
+			withQuery(apitype.ReadQuery{}).withReply([]apitype.Alert{}),
+		actionUnchecked("/api/create_alert", permAdmin, (*Server).createAlert,
+			"tell people when something goes wrong"),
+		call("/api/test_alert", permAdmin, (*Server).testAlert,
+			"send a notice that says that it is a test"),
+		action("/api/delete_alert", permAdmin, (*Server).deleteAlert,
+			"delete an alert"),
+		actionUnchecked("/api/set_secret", permOperate, (*Server).setSecret,
+			"set a secret of a workspace"),
+		actionUnchecked("/api/delete_secret", permOperate, (*Server).deleteSecret,
+			"forget a secret"),
+		raw("GET", "/topics/workspaces/{workspace}/sessions", permRead, (*Server).sessions,
+			"the nodes and workers that run work of the workspace, by session").
+			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.Session{}),
+	}},
+	{"Tokens", []route{
+		raw("GET", "/topics/tokens", permAdmin, (*Server).tokens,
+			"the tokens that are valid").
+			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.Token{}),
+		callUnchecked("/api/create_token", permAdmin, (*Server).createToken,
+			"create a token for a person or a program"),
+		action("/api/revoke_token", permAdmin, (*Server).revokeToken,
+			"revoke a token"),
+		raw("GET", "/api/audit", permAdmins, (*Server).auditLog,
+			"who did what through which node").
+			withQuery(apitype.AuditQuery{}).withReply(apitype.Audit{}).
+			withNotes("Each node notes the changes that clients make through it, and the requests that it refuses because the client is not entitled to them."),
+		call("/api/login", permOpen, (*Server).login,
+			"have a browser remember a token").
+			withNotes("Sets a cookie with the token, which the browser sends from then on and no page can read."),
+		raw("POST", "/api/logout", permOpen, (*Server).logout,
+			"have it forget the token"),
+		raw("GET", "/topics/issuers", permAdmins, (*Server).issuers,
+			"the OpenID providers whose tokens are accepted").
+			withQuery(apitype.ReadQuery{}).withReply([]apitype.Issuer{}),
+		action("/api/add_issuer", permAdmins, (*Server).addIssuer,
+			"accept the tokens of an OpenID provider").
+			withNotes("Either audiences or clientId is needed. The node asks the provider for its keys, unless they are given."),
+		action("/api/remove_issuer", permAdmins, (*Server).removeIssuer,
+			"end the access of all that a provider has vouched for"),
+		raw("GET", "/api/logins", permOpen, (*Server).logins,
+			"the providers with which people can log in on the page").
+			withReply([]providerDoc{}),
+		raw("GET", "/login/start", permOpen, (*Server).startLogin,
+			"send a browser to a provider, so that somebody logs in there").
+			withQuery(apitype.StartLoginQuery{}).withReply(content("text/html")).
+			withNotes("For browsers."),
+		raw("GET", loginReturn, permOpen, (*Server).finishLogin,
+			"where the provider sends it back to").
+			withQuery(apitype.FinishLoginQuery{}).withReply(content("text/html")).
+			withNotes("For browsers. Sets a cookie as a login with a token does, and goes on to the page."),
+	}},
+	{"Mesh", []route{
+		raw("GET", "/api/nodes", permRead, (*Server).nodes,
+			"the nodes of the mesh, as this node sees them").
+			withReply(apitype.Nodes{}),
+		raw("POST", "/api/rotate_secret", permAdmins, (*Server).rotateSecret,
+			"give the mesh a new secret, so that nobody gets in with the old one").
+			withReply(apitype.Rotated{}),
+		callUnchecked("/api/create_join_token", permAdmins, (*Server).createJoinToken,
+			"let machines join the mesh"),
+		callUnchecked("/api/remove_node", permAdmins, (*Server).removeNode,
+			"take a node out of the mesh for good, or say how far the removal is"),
+		action("/api/lose_node", permOperates, (*Server).loseNode,
+			"say that the machine of a node that is out of contact is off, so that nothing waits for it"),
+		action("/api/drain_node", permOperates, (*Server).drainNode,
+			"keep new work away from a node or worker, or let it take work again"),
+		action("/api/set_lease", permAdmins, (*Server).setLease,
+			"change how long work may be out of contact before it is given up"),
+		action("/api/resume", permOperates, (*Server).resume,
+			"let work start again in a mesh that was recovered or restored"),
+		raw("GET", "/api/backup", permAdmins, (*Server).backup,
+			"a backup of the whole mesh, as one file").
+			withQuery(apitype.BackupQuery{}).withReply(content("application/zstd")),
+		raw("POST", "/api/rotate_epoch", permSuper, (*Server).rotate,
+			"does nothing, and is here for scripts of Coflux 0.11"),
+		raw("POST", "/api/rotate_logs", permSuper, (*Server).rotate,
+			"does nothing, and is here for scripts of Coflux 0.11"),
+	}},
+	{"Health", []route{
+		raw("GET", "/api/discover", permRead, (*Server).discover,
+			"the versions of the node, and what the caller may see").
+			withReply(apitype.Discovery{}),
+		raw("GET", "/healthz", permOpen, (*Server).healthz,
+			"whether the process lives: always 200").
+			withReply(apitype.Health{}),
+		raw("GET", "/readyz", permOpen, (*Server).readyz,
+			"whether the node can answer: 200 once a leader is known and the node has caught up, otherwise 503").
+			withReply(apitype.Readiness{}),
+		raw("GET", "/ca.pem", permOpen, (*Server).authority,
+			"the certificate of the mesh's authority").
+			withQuery(apitype.CertificateQuery{}).withReply(content("application/x-pem-file")),
+		raw("GET", "/debug/pprof/{name...}", permAdmins, (*Server).profile,
+			"Go's profiles of this node, with --pprof").
+			withReply(content("application/octet-stream")),
+	}},
+	{"Workers", []route{
+		callUnchecked("/logs", permWorker, (*Server).postLogs,
+			"store log lines of a worker"),
+		callUnchecked("/metrics", permWorker, (*Server).postMetrics,
+			"store points of a worker's metrics"),
+		raw("GET", "/api/worker", permWorker, (*Server).worker,
+			"attach an agent-only process: a WebSocket").
+			withReply(content("websocket")),
+		actionUnchecked("/api/worker_died", permWorker, (*Server).workerDied,
+			"say that a worker has died with all that it ran"),
+		actionUnchecked("/api/hold_blobs", permWorker, (*Server).holdBlobs,
+			"keep blobs for an hour, until a row refers to them"),
+	}},
 }

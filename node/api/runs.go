@@ -102,44 +102,46 @@ func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	var doc awaited
-	return s.await(w, r, workspace, []string{id}, timeout, func(ctx context.Context, v *state.View) (bool, error) {
+	v, err := s.await(w, r, workspace, []string{id}, timeout, func(ctx context.Context, v *state.View) (bool, error) {
 		beside, result, err := s.outcome(ctx, v, workspace, id)
 		if result != nil {
 			doc = awaited{Done: true, Index: v.Index(), Result: newResultDoc(beside, result)}
 		}
 		return doc.Done, err
-	}, func(v *state.View) any {
-		if !doc.Done {
-			doc = awaited{Index: v.Index(), Reasons: newReasons(v).ofRun(id), Questions: questionsOf(v, id)}
-		}
-		return doc
 	})
-}
-
-// await answers a request that waits for runs, seen from a workspace: when look has found something, or after timeout milliseconds. reply
-// makes the document of the last view that was looked at.
-func (s *Server) await(w http.ResponseWriter, r *http.Request, workspace string, runs []string, timeout int64,
-	look func(context.Context, *state.View) (bool, error), reply func(*state.View) any) error {
-	reading, err := s.readRuns(w, r, workspace, runs...)
 	if err != nil {
 		return err
 	}
+	if !doc.Done {
+		doc = awaited{Index: v.Index(), Reasons: newReasons(v).ofRun(id), Questions: questionsOf(v, id)}
+	}
+	writeJSON(w, http.StatusOK, doc)
+	return nil
+}
+
+// await waits for runs, as seen from a workspace, until found reports true or timeout milliseconds
+// have passed. It returns the last view that found was called with.
+func (s *Server) await(w http.ResponseWriter, r *http.Request, workspace string, runs []string, timeout int64,
+	found func(context.Context, *state.View) (bool, error)) (*state.View, error) {
+	reading, err := s.readRuns(w, r, workspace, runs...)
+	if err != nil {
+		return nil, err
+	}
 	ctx, done, err := s.lasting(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer done()
 	wait, cancel := context.WithTimeout(ctx, time.Duration(timeout)*time.Millisecond)
 	defer cancel()
-	// What look reads besides may take longer than the wait: a run may have to be read from its archive.
-	v, _, err := s.until(wait, reading.View, func(v *state.View) (bool, error) { return look(ctx, v) })
+	// What found reads besides may take longer than the wait: a run may have to be read from its archive.
+	v, _, err := s.until(wait, reading.View, func(v *state.View) (bool, error) { return found(ctx, v) })
 	if err != nil {
-		return err
+		return nil, err
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTime))
 	w.Header().Set("Coflux-Index", strconv.FormatUint(v.Index(), 10))
-	writeJSON(w, http.StatusOK, reply(v))
-	return nil
+	return v, nil
 }
 
 // outcome gives the final result of a run, nil while there is none, and the view with what the result names.

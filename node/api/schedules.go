@@ -127,31 +127,31 @@ func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) schedu
 	return doc
 }
 
-func (s *Server) createSchedule(w http.ResponseWriter, r *http.Request) error {
-	return s.putSchedule(w, r, true)
+func (s *Server) createSchedule(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateScheduleRequest) error {
+	q := newPutSchedule(b, &req.UpdateScheduleRequest)
+	q.Create, q.Paused, q.Plan.Module, q.Plan.Target = true, req.Paused, req.Module, req.Target
+	return s.putSchedule(w, r, b, q, &req.UpdateScheduleRequest)
 }
-func (s *Server) updateSchedule(w http.ResponseWriter, r *http.Request) error {
-	return s.putSchedule(w, r, false)
+func (s *Server) updateSchedule(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.UpdateScheduleRequest) error {
+	q := newPutSchedule(b, req)
+	b.Field("paused", &q.Paused) // as in create_schedule, although it is not documented
+	if b.Has("namedArguments") && !b.Has("arguments") {
+		b.Missing("arguments")
+	}
+	return s.putSchedule(w, r, b, q, req)
+}
+
+func newPutSchedule(b *fields.Object, req *apitype.UpdateScheduleRequest) *scheduler.PutSchedule {
+	q := &scheduler.PutSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	q.Plan, q.Given = definition.ParsePlan(b, req.ScheduleOptions)
+	return q
 }
 
 // putSchedule makes a schedule for a workflow that is registered, or changes one.
-func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, create bool) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.PutSchedule{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, 2*fields.MaxName+1), Create: create}
-	q.Plan, q.Given = definition.ParsePlan(b)
-	b.Field("paused", &q.Paused)
-	if create {
-		q.Plan.Module, q.Plan.Target = b.RequiredString("module", fields.ModuleName, fields.MaxName), b.RequiredString("target", fields.TargetName, fields.MaxName)
-	}
-	sub := &submission{named: map[string]argument{}}
-	if create || b.Has("arguments") || b.Has("namedArguments") {
-		if !create || b.Has("arguments") {
-			sub.given = parseArguments(b)
-		}
-		maps.Copy(sub.named, parseNamed(b))
+func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.Object, q *scheduler.PutSchedule, req *apitype.UpdateScheduleRequest) (err error) {
+	sub := &submission{given: parseArguments(b, req.Arguments), named: map[string]argument{}}
+	maps.Copy(sub.named, parseNamed(b, req.NamedArguments))
+	if q.Create || b.Has("arguments") {
 		q.Given = append(q.Given, "Arguments")
 	}
 	if err := b.Err(); err != nil {
@@ -163,7 +163,7 @@ func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, create bool
 		return err
 	}
 	if slices.Contains(q.Given, "Arguments") {
-		if create && b.Has("each") {
+		if q.Create && b.Has("each") {
 			err = s.bindEach(ctx, b, q, sub)
 		}
 		if err == nil {
@@ -173,7 +173,7 @@ func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, create bool
 			return err
 		}
 	}
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 // scheduledArguments are the values that a schedule gives its workflow.
@@ -207,51 +207,29 @@ func (s *Server) scheduledArguments(ctx context.Context, q *scheduler.PutSchedul
 	return out, nil
 }
 
-// onNamed reads the body of a request that names a schedule or a trigger, and nothing else.
-func (s *Server) onNamed(w http.ResponseWriter, r *http.Request, request func(id, workspace, name string) (scheduler.Request, *string)) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	workspace := b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
-	q, id := request(b.RequestID(), workspace, b.RequiredString("name", fields.PlainText, 2*fields.MaxName+1))
-	return s.changeWorkspace(w, r, b, workspace, q, id)
+func (s *Server) pauseSchedule(w http.ResponseWriter, r *http.Request, req *apitype.ScheduleRequest) error {
+	q := &scheduler.PauseSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-func (s *Server) pauseSchedule(w http.ResponseWriter, r *http.Request) error {
-	return s.onNamed(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
-		q := &scheduler.PauseSchedule{RequestID: id, Workspace: workspace, Name: name}
-		return q, &q.RequestID
-	})
+func (s *Server) resumeSchedule(w http.ResponseWriter, r *http.Request, req *apitype.ScheduleRequest) error {
+	q := &scheduler.PauseSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Resume: true}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-func (s *Server) resumeSchedule(w http.ResponseWriter, r *http.Request) error {
-	return s.onNamed(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
-		q := &scheduler.PauseSchedule{RequestID: id, Workspace: workspace, Name: name, Resume: true}
-		return q, &q.RequestID
-	})
-}
-
-func (s *Server) deleteSchedule(w http.ResponseWriter, r *http.Request) error {
-	return s.onNamed(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
-		q := &scheduler.DeleteSchedule{RequestID: id, Workspace: workspace, Name: name}
-		return q, &q.RequestID
-	})
+func (s *Server) deleteSchedule(w http.ResponseWriter, r *http.Request, req *apitype.ScheduleRequest) error {
+	q := &scheduler.DeleteSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
 // runSchedule starts a run of a schedule at once.
-func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
+func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request, req *apitype.ScheduleRequest) (*apitype.RunScheduleResponse, error) {
+	q := &scheduler.RunSchedule{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	answer, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	q := &scheduler.RunSchedule{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, 2*fields.MaxName+1)}
-	answer, err := s.decideInWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
-	if err != nil {
-		return err
-	}
-	writeJSON(w, http.StatusOK, map[string]string{"runId": answer.RunID})
-	return nil
+	return &apitype.RunScheduleResponse{RunID: answer.RunID}, nil
 }
 
 // maxTimes is how many due times are shown at once.

@@ -157,3 +157,8 @@ func matching(words, name, before []string) (score float64) {
 	}
 	return score
 }
+
+// matchesDoc is the reply of /api/search.
+type matchesDoc struct {
+	Matches []any `json:"matches"` // at most 20, the best first
+}

@@ -50,37 +50,32 @@ func newSecretsDoc(v *state.View, workspace string, opens func([]byte) bool) map
 	return doc
 }
 
-func (s *Server) setSecret(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.SetSecret{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), By: PrincipalOf(r.Context()).Label()}
-	q.Name = parseSecretName(b)
-	var value string
-	if b.Field("value", &value); !b.Failed("value") {
-		if problem := secretProblem(value); problem != "" {
+func (s *Server) setSecret(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SetSecretRequest) error {
+	q := &scheduler.SetSecret{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, By: PrincipalOf(r.Context()).Label()}
+	checkSecretName(b, req.Name)
+	if !b.Has("value") || !b.Failed("value") {
+		if problem := secretProblem(req.Value); problem != "" {
 			b.Reject("value", "invalid", problem)
 		}
 	}
-	if b.Err() == nil {
-		q.Sealed = s.Secrets.Seal(q.Workspace, q.Name, value)
-	}
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
-}
-
-func (s *Server) deleteSecret(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
+	if err := b.Err(); err != nil {
 		return err
 	}
-	q := &scheduler.DeleteSecret{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: parseSecretName(b)}
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+	q.Sealed = s.Secrets.Seal(q.Workspace, q.Name, req.Value)
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-// parseSecretName reads the name of a secret.
-func parseSecretName(b *fields.Object) string {
-	name := b.RequiredString("name", fields.PlainText, fields.MaxName)
+func (s *Server) deleteSecret(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeleteSecretRequest) error {
+	q := &scheduler.DeleteSecret{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	checkSecretName(b, req.Name)
+	if err := b.Err(); err != nil {
+		return err
+	}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
+}
+
+// checkSecretName validates the name of a secret.
+func checkSecretName(b *fields.Object, name string) {
 	switch {
 	case b.Failed("name"):
 	case !scheduler.ValidSecret(name):
@@ -88,7 +83,6 @@ func parseSecretName(b *fields.Object) string {
 	case strings.HasPrefix(name, "COFLUX_"):
 		b.Reject("name", "invalid", "names that begin with COFLUX_ are for the settings of Coflux")
 	}
-	return name
 }
 
 // secretProblem says why a text cannot be the value of a secret, "" if it can.

@@ -17,67 +17,55 @@ import (
 // workflow must be registered.
 type submission struct {
 	scheduler.SubmitRun
-	workspaceName string // if the id is not given
-	given         []argument
-	named         map[string]argument
-	renewed       bool // the workflow was just registered anew
-	limited       bool // see applyLimits
+	given   []argument
+	named   map[string]argument
+	renewed bool // the workflow was just registered anew
+	limited bool // see applyLimits
 }
 
 // submitWorkflow starts a run.
-func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
+func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SubmitWorkflowRequest) (*apitype.SubmitWorkflowResponse, error) {
+	sub, err := parseSubmission(b, req)
 	if err != nil {
-		return err
-	}
-	sub, err := parseSubmission(b)
-	if err != nil {
-		return err
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
 	if sub.Workspace == "" {
-		if sub.Workspace, err = s.workspaceNamed(ctx, r, sub.workspaceName); err != nil {
-			return err
+		if sub.Workspace, err = s.workspaceNamed(ctx, r, req.Workspace); err != nil {
+			return nil, err
 		}
 	}
 	if err := s.checkWorkspace(ctx, r, sub.Workspace); err != nil {
-		return err
+		return nil, err
 	}
 	older, err := s.useChanges(r.Context(), sub)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	bound, done := context.WithTimeout(r.Context(), readTime) // an import may have taken all of the time before
 	defer done()
 	arguments, err := s.bind(bound, sub)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	by := PrincipalOf(r.Context())
 	for _, a := range arguments {
 		if a.runsCode() && !by.Allows(scheduler.RoleWorker) {
-			return &apitype.Error{Code: scheduler.CodeForbidden, Message: "an argument is a Python object, which can run any code where it is read: this needs the role worker, and " + by.String() + " has the role " + by.Role,
+			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "an argument is a Python object, which can run any code where it is read: this needs the role worker, and " + by.String() + " has the role " + by.Role,
 				Hint: "give numbers, texts, lists and dicts, or use a token with the role worker"}
 		}
 		v, err := s.store(r.Context(), a)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		sub.Arguments = append(sub.Arguments, v)
 	}
 	answer, err := s.decideOnce(w, r, &sub.SubmitRun, &sub.RequestID)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, struct {
-		RunID       string `json:"runId"`
-		StepID      string `json:"stepId"`
-		ExecutionID string `json:"executionId"`
-		WorkspaceID string `json:"workspaceId"`
-		Warning     string `json:"warning,omitempty"`
-	}{answer.RunID, answer.StepID, answer.ExecutionID, sub.Workspace, older})
-	return nil
+	return &apitype.SubmitWorkflowResponse{RunID: answer.RunID, StepID: answer.StepID, ExecutionID: answer.ExecutionID, WorkspaceID: sub.Workspace, Warning: older}, nil
 }
 
 // useChanges waits for code that was just saved, and says why older code runs, if it does.
@@ -90,23 +78,21 @@ func (s *Server) useChanges(ctx context.Context, sub *submission) (older string,
 	return older, nil
 }
 
-// parseSubmission reads the body; nothing is looked up.
-func parseSubmission(b *fields.Object) (*submission, error) {
-	sub := &submission{}
-	if sub.workspaceName = b.String("workspace", fields.PlainText, fields.MaxName); sub.workspaceName == "" || b.Has("workspaceId") {
-		sub.Workspace = b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
+// parseSubmission validates a request without reading the state.
+func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*submission, error) {
+	if req.Workspace == "" || b.Has("workspaceId") {
+		b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
 	}
-	sub.Module = b.RequiredString("module", fields.ModuleName, fields.MaxName)
-	sub.Target = b.RequiredString("target", fields.TargetName, fields.MaxName)
-	sub.IdempotencyKey = b.String("idempotencyKey", fields.PlainText, 200)
-	sub.RequestID = b.RequestID()
-	sub.At = b.Millis("at")
-	b.Field("labels", &sub.Labels)
-	sub.given, sub.named = parseArguments(b), parseNamed(b)
+	sub := &submission{
+		SubmitRun: scheduler.SubmitRun{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target,
+			IdempotencyKey: req.IdempotencyKey, At: req.At, Labels: req.Labels},
+		given: parseArguments(b, req.Arguments),
+		named: parseNamed(b, req.NamedArguments),
+	}
 	if sub.named == nil && slices.ContainsFunc(sub.given, argument.isTyped) { // its parameter says what it means
 		sub.named = map[string]argument{}
 	}
-	sub.Options, sub.Given = definition.ParseOptions(b), scheduler.Given(b.Names())
+	sub.Options, sub.Given = definition.ParseOptions(b, req), scheduler.Given(b.Names())
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
@@ -114,13 +100,7 @@ func parseSubmission(b *fields.Object) (*submission, error) {
 }
 
 // parseArguments reads `[["json", "<text>"], ...]`, and "value" for "json" where the text is that of a givenValue.
-func parseArguments(b *fields.Object) (out []argument) {
-	if !b.Has("arguments") {
-		b.Missing("arguments")
-		return nil
-	}
-	var list [][]string
-	b.Field("arguments", &list)
+func parseArguments(b *fields.Object, list []apitype.Argument) (out []argument) {
 	for i, a := range list {
 		field := "arguments." + strconv.Itoa(i)
 		out = append(out, parseArgument(b, field, a))
@@ -129,9 +109,7 @@ func parseArguments(b *fields.Object) (out []argument) {
 }
 
 // parseNamed reads `{"name": ["json", "<text>"], ...}`.
-func parseNamed(b *fields.Object) map[string]argument {
-	var given map[string][]string
-	b.Field("namedArguments", &given)
+func parseNamed(b *fields.Object, given map[string]apitype.Argument) map[string]argument {
 	if given == nil {
 		return nil
 	}
@@ -167,27 +145,18 @@ func parseArgument(b *fields.Object, field string, given []string) argument {
 }
 
 // cancelExecution cancels an execution and what it called.
-func (s *Server) cancelExecution(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	workspace := b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)
-	execution := b.RequiredString("executionId", fields.PlainText, 200)
-	if err := b.Err(); err != nil {
-		return err
-	}
+func (s *Server) cancelExecution(w http.ResponseWriter, r *http.Request, req *apitype.CancelExecutionRequest) (*struct{}, error) {
+	workspace, execution := req.WorkspaceID, req.ExecutionID
 	if _, ok := state.ParseExecutionID(execution); !ok {
-		return notFound("execution", execution)
+		return nil, notFound("execution", execution)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
 	if err := s.checkWorkspace(ctx, r, workspace); err != nil {
-		return err
+		return nil, err
 	}
 	if _, err := s.decideFor(w, r, &scheduler.Cancel{Workspace: workspace, Execution: execution}); err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, struct{}{})
-	return nil
+	return &struct{}{}, nil
 }

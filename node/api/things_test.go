@@ -152,7 +152,7 @@ type asker struct {
 }
 
 func (a *asker) ask() question {
-	e := exchangeOf(a.route.method + " " + a.route.path)
+	e := a.route
 	path := wildcard.ReplaceAllStringFunc(a.route.path, func(place string) string {
 		name := strings.Trim(place, "{.}")
 		if name == "workspace" { // in bodies, that is its name
@@ -173,14 +173,14 @@ func (a *asker) ask() question {
 	if len(query) > 0 {
 		path += "?" + query.Encode()
 	}
-	if kind, raw := e.takes.(content); raw && kind != "" && kind != "*/*" {
+	if kind, raw := e.body.(content); raw && kind != "" && kind != "*/*" {
 		text, _ := a.value("content").(string)
 		return question{a.route.method, path, text}
 	}
-	if e.takes == nil || e.takes == content("*/*") {
+	if e.body == nil || e.body == content("*/*") {
 		return question{a.route.method, path, ""}
 	}
-	body, err := json.Marshal(a.fields(fieldsOf(e.takes)))
+	body, err := json.Marshal(a.fields(fieldsOf(e.body)))
 	if err != nil {
 		panic(err)
 	}
@@ -242,9 +242,9 @@ func (a *asker) of(name string, schema object) any {
 
 // mixed gives all requests to a route that name things of one workspace, of the other, or some of each. Optional fields are added one by one.
 func mixed(to route, one, other things) (all []question) {
-	e := exchangeOf(to.method + " " + to.path)
+	e := to
 	also := [][]string{nil}
-	for _, f := range slices.Concat(fieldsOf(e.query), fieldsOf(e.takes)) {
+	for _, f := range slices.Concat(fieldsOf(e.query), fieldsOf(e.body)) {
 		if !f.required && one[f.name] != nil {
 			also = append(also, []string{f.name})
 		}

@@ -41,58 +41,45 @@ func tokensDoc(v *state.View, by scheduler.Principal, now int64) map[string]apit
 
 // createToken answers with the text of a new token, which is shown only here. What is left out is as the caller has it; but the role
 // is then "submit".
-func (s *Server) createToken(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
+func (s *Server) createToken(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateTokenRequest) (*apitype.CreateTokenResponse, error) {
 	by := PrincipalOf(r.Context())
-	q := &scheduler.CreateToken{Name: b.String("name", fields.PlainText, 100), Role: scheduler.RoleSubmit, Project: by.Project, Workspaces: slices.Clone(by.Workspaces)}
-	b.Field("role", &q.Role)
-	b.Field("workspaces", &q.Workspaces)
-	b.Field("expiresAt", &q.ExpiresAt)
-	if q.ExpiresAt < 0 || q.ExpiresAt > 1<<40 {
+	q := &scheduler.CreateToken{Name: req.Name, Role: scheduler.RoleSubmit, Project: by.Project, Workspaces: slices.Clone(by.Workspaces)}
+	if b.Has("role") {
+		q.Role = req.Role
+	}
+	if b.Has("workspaces") {
+		q.Workspaces = req.Workspaces
+	}
+	if req.ExpiresAt < 0 || req.ExpiresAt > 1<<40 {
 		b.Invalid("expiresAt", "seconds since 1970, or 0 for never")
 	}
-	q.ExpiresAt *= 1000
+	q.ExpiresAt = req.ExpiresAt * 1000
 	if err := b.Err(); err != nil {
-		return err
+		return nil, err
 	}
 	if named, err := s.namedProject(r); err != nil {
-		return err
+		return nil, err
 	} else if named != "" {
 		if q.Project, err = s.project(r); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	token := trust.NewToken(trust.APIPrefix, s.Meshes()[0])
 	q.Hash = token.Hash()
 	answer, err := s.decideFor(w, r, q)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := s.settled(r.Context(), w); err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, map[string]string{"token": token.Text(), "tokenId": answer.TokenID, "externalId": answer.TokenID})
-	return nil
+	return &apitype.CreateTokenResponse{Token: token.Text(), TokenID: answer.TokenID, ExternalID: answer.TokenID}, nil
 }
 
-func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.RevokeToken{Token: b.RequiredString("externalId", fields.PlainText, fields.MaxName)}
-	if err := b.Err(); err != nil {
-		return err
-	}
+func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request, req *apitype.RevokeTokenRequest) error {
+	q := &scheduler.RevokeToken{Token: req.ExternalID}
 	if _, err := s.decideFor(w, r, q); err != nil {
 		return err
 	}
-	if err := s.settled(r.Context(), w); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return s.settled(r.Context(), w)
 }

@@ -119,34 +119,25 @@ func watches(s *state.Source) string {
 	return what
 }
 
-func (s *Server) pauseTrigger(w http.ResponseWriter, r *http.Request) error {
-	return s.onNamed(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
-		q := &scheduler.PauseTrigger{RequestID: id, Workspace: workspace, Name: name}
-		return q, &q.RequestID
-	})
+func (s *Server) pauseTrigger(w http.ResponseWriter, r *http.Request, req *apitype.TriggerRequest) error {
+	q := &scheduler.PauseTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-func (s *Server) resumeTrigger(w http.ResponseWriter, r *http.Request) error {
-	return s.onNamed(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
-		q := &scheduler.PauseTrigger{RequestID: id, Workspace: workspace, Name: name, Resume: true}
-		return q, &q.RequestID
-	})
+func (s *Server) resumeTrigger(w http.ResponseWriter, r *http.Request, req *apitype.TriggerRequest) error {
+	q := &scheduler.PauseTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Resume: true}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-func (s *Server) forgetTrigger(w http.ResponseWriter, r *http.Request) error {
-	return s.onNamed(w, r, func(id, workspace, name string) (scheduler.Request, *string) {
-		q := &scheduler.ForgetTrigger{RequestID: id, Workspace: workspace, Name: name}
-		return q, &q.RequestID
-	})
+func (s *Server) forgetTrigger(w http.ResponseWriter, r *http.Request, req *apitype.TriggerRequest) error {
+	q := &scheduler.ForgetTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-// looking reads the body of a request that names a trigger which is to look.
-func (s *Server) looking(w http.ResponseWriter, r *http.Request) (Looks, *state.Trigger, error) {
-	b, err := readBody(w, r)
-	if err != nil {
-		return nil, nil, err
-	}
-	workspace, name := b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), b.RequiredString("name", fields.PlainText, 2*fields.MaxName+1)
+// looking returns the trigger that a request wants polled, and the leader that polls it.
+func (s *Server) looking(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) (Looks, *state.Trigger, error) {
+	workspace, name := req.WorkspaceID, req.Name
+	b.Ignore("requestId") // a poll may be repeated
 	if err := b.Err(); err != nil {
 		return nil, nil, err
 	}
@@ -166,8 +157,8 @@ func (s *Server) looking(w http.ResponseWriter, r *http.Request) (Looks, *state.
 }
 
 // lookTrigger has a trigger look now, and does not wait for that.
-func (s *Server) lookTrigger(w http.ResponseWriter, r *http.Request) error {
-	looks, t, err := s.looking(w, r)
+func (s *Server) lookTrigger(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) error {
+	looks, t, err := s.looking(w, r, b, req)
 	if err != nil {
 		return err
 	}
@@ -175,26 +166,24 @@ func (s *Server) lookTrigger(w http.ResponseWriter, r *http.Request) error {
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "trigger " + t.Name() + " is paused", Hint: "resume it, or test it to see what it would find"}
 	}
 	looks.LookSoon(t.Workspace, t.Name())
-	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
 // testTrigger answers what a trigger would find now.
-func (s *Server) testTrigger(w http.ResponseWriter, r *http.Request) error {
-	looks, t, err := s.looking(w, r)
+func (s *Server) testTrigger(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) (*apitype.Look, error) {
+	looks, t, err := s.looking(w, r, b, req)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	ctx, done, err := s.lasting(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer done()
 	found, err := looks.TryLook(ctx, t)
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTime)) // not every writer of a test can
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, newLookDoc(found))
-	return nil
+	return newLookDoc(found), nil
 }

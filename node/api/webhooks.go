@@ -70,17 +70,16 @@ func lockedWebhook() *apitype.Error {
 	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the webhook needs a new secret, because its secret was encrypted by another mesh", Hint: "'coflux webhooks renew' makes one"}
 }
 
-// parseTerms changes the terms that a body names.
-func parseTerms(b *fields.Object, t *state.WebhookTerms) {
-	if b.Has("module") || b.Has("target") || t.Module == "" {
-		t.Module, t.Target = b.RequiredString("module", fields.ModuleName, fields.MaxName), b.RequiredString("target", fields.TargetName, fields.MaxName)
-	}
-	b.Field("body", &t.Body)
-	parseSender(b, t)
+// applyOptions changes the terms that a request sets, and validates the result.
+func applyOptions(b *fields.Object, o apitype.WebhookOptions, t *state.WebhookTerms) {
+	t.Body, t.Wait = valueOr(o.Body, t.Body), valueOr(o.Wait, t.Wait)
+	t.PerMinute, t.MaxSize = valueOr(o.PerMinute, t.PerMinute), valueOr(o.MaxSize, t.MaxSize)
+	t.Sender = strings.ToLower(valueOr(o.Sender, t.Sender))
+	t.Signature, t.DeliveryID = valueOr(o.Signature, t.Signature), valueOr(o.DeliveryID, t.DeliveryID)
 	if b.Has("headers") {
-		t.Headers = nil // the old ones belong to a row
-		b.Field("headers", &t.Headers)
+		t.Headers = o.Headers
 	}
+	checkSender(b, *t)
 	for parameter, header := range t.Headers.Sorted() {
 		switch {
 		case !webhook.IsHeaderName(header):
@@ -91,28 +90,27 @@ func parseTerms(b *fields.Object, t *state.WebhookTerms) {
 			b.Reject("headers", "invalid", "the parameter "+fields.Quote(parameter)+" cannot get both the body and a header")
 		}
 	}
-	if b.Field("wait", &t.Wait); t.Wait < 0 || t.Wait > maxAwait {
+	if t.Wait < 0 || t.Wait > maxAwait {
 		b.Reject("wait", "invalid", "the answer of a webhook waits for at most five minutes")
 	}
-	if b.Field("perMinute", &t.PerMinute); t.PerMinute < 1 || t.PerMinute > mostPerMinute {
+	if t.PerMinute < 1 || t.PerMinute > mostPerMinute {
 		b.Reject("perMinute", "invalid", fmt.Sprintf("the limit of a webhook is 1 to %d runs a minute", mostPerMinute))
 	}
-	if b.Field("maxSize", &t.MaxSize); t.MaxSize < 1 || t.MaxSize > mostHookSize {
+	if t.MaxSize < 1 || t.MaxSize > mostHookSize {
 		b.Reject("maxSize", "invalid", fmt.Sprintf("the limit of a body is 1 byte to %d MiB", mostHookSize>>20))
 	}
 }
 
-// parseSender changes the terms that say how requests are authenticated and identified.
-func parseSender(b *fields.Object, t *state.WebhookTerms) {
-	b.Field("sender", &t.Sender)
-	if t.Sender = strings.ToLower(t.Sender); t.Sender != "" && !slices.Contains(webhook.Presets(), t.Sender) {
+// checkSender validates the terms that say how requests are authenticated and identified.
+func checkSender(b *fields.Object, t state.WebhookTerms) {
+	if t.Sender != "" && !slices.Contains(webhook.Presets(), t.Sender) {
 		b.Reject("sender", "invalid", "there is no preset for the sender "+fields.Quote(t.Sender)+": choose one of "+strings.Join(webhook.Presets(), ", ")+
 			", or say where its signature and delivery id are")
 	}
-	if b.Field("signature", &t.Signature); t.Signature != "" && !webhook.IsHeaderName(t.Signature) {
+	if t.Signature != "" && !webhook.IsHeaderName(t.Signature) {
 		b.Reject("signature", "invalid", fields.Quote(t.Signature)+" is not the name of a header")
 	}
-	if b.Field("deliveryId", &t.DeliveryID); t.DeliveryID != "" && !webhook.IsIDPlace(t.DeliveryID) {
+	if t.DeliveryID != "" && !webhook.IsIDPlace(t.DeliveryID) {
 		b.Reject("deliveryId", "invalid", fields.Quote(t.DeliveryID)+" does not say where the delivery id is: write header:NAME, body:FIELD or body:FIELD.FIELD")
 	}
 }
@@ -154,60 +152,50 @@ func (s *Server) newHookSecret(b *fields.Object, workspace, name string) []byte 
 	return s.Secrets.Seal(workspace, sealedAs(name), secret)
 }
 
-func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.AddWebhook{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, fields.MaxName),
-		Terms: state.WebhookTerms{PerMinute: usualPerMinute, MaxSize: usualHookSize}}
-	parseTerms(b, &q.Terms)
+func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AddWebhookRequest) (*apitype.WebhookSecret, error) {
+	q := &scheduler.AddWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
+		Terms: state.WebhookTerms{Module: req.Module, Target: req.Target, PerMinute: usualPerMinute, MaxSize: usualHookSize}}
+	applyOptions(b, req.WebhookOptions, &q.Terms)
 	q.Sealed = s.newHookSecret(b, q.Workspace, q.Name)
 	if err := b.Err(); err != nil {
-		return err
+		return nil, err
 	}
 	reading, err := s.readWorkspace(w, r, q.Workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := s.checkTerms(reading.View, q.Workspace, q.Terms); err != nil {
-		return err
+		return nil, err
 	}
 	answer, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return s.tellSecret(w, q.Workspace, q.Name, answer)
+	return s.webhookSecret(q.Workspace, q.Name, answer)
 }
 
-// tellSecret answers with the secret that the decision has. For a repeated request, that is not the one that was just made.
-func (s *Server) tellSecret(w http.ResponseWriter, workspace, name string, answer scheduler.Answer) error {
+// webhookSecret returns the secret that the decision has. For a repeated request, that is not the one that was just made.
+func (s *Server) webhookSecret(workspace, name string, answer scheduler.Answer) (*apitype.WebhookSecret, error) {
 	if answer.Webhook == "" {
-		return notFound("webhook", name)
+		return nil, notFound("webhook", name)
 	}
 	secret, err := s.Secrets.Open(workspace, sealedAs(name), []byte(answer.Sealed))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, apitype.WebhookSecret{Name: name, Path: hookPath + answer.Webhook, Secret: secret})
-	return nil
+	return &apitype.WebhookSecret{Name: name, Path: hookPath + answer.Webhook, Secret: secret}, nil
 }
 
-// readChange reads a request about a webhook that exists.
-func readChange(w http.ResponseWriter, r *http.Request) (*fields.Object, *scheduler.ChangeWebhook, error) {
-	b, err := readBody(w, r)
-	if err != nil {
-		return nil, nil, err
-	}
-	q := &scheduler.ChangeWebhook{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName), Name: b.RequiredString("name", fields.PlainText, fields.MaxName)}
-	return b, q, b.Err()
+// newWebhookChange returns a change of a webhook that changes nothing yet.
+func newWebhookChange(req apitype.WebhookRequest) *scheduler.ChangeWebhook {
+	return &scheduler.ChangeWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 }
 
-func (s *Server) updateWebhook(w http.ResponseWriter, r *http.Request) error {
-	b, q, err := readChange(w, r)
-	if err != nil {
+func (s *Server) updateWebhook(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.UpdateWebhookRequest) error {
+	if err := b.Err(); err != nil {
 		return err
 	}
+	q := newWebhookChange(req.WebhookRequest)
 	reading, err := s.readWorkspace(w, r, q.Workspace)
 	if err != nil {
 		return err
@@ -217,51 +205,49 @@ func (s *Server) updateWebhook(w http.ResponseWriter, r *http.Request) error {
 		return notFound("webhook", q.Name)
 	}
 	terms := h.Terms
-	if parseTerms(b, &terms); b.Err() != nil {
+	if b.Has("module") || b.Has("target") {
+		terms.Module = b.RequiredString("module", fields.ModuleName, fields.MaxName)
+		terms.Target = b.RequiredString("target", fields.TargetName, fields.MaxName)
+	}
+	b.Decode(&req.WebhookOptions)
+	if applyOptions(b, req.WebhookOptions, &terms); b.Err() != nil {
 		return b.Err()
 	}
 	if err := s.checkTerms(reading.View, q.Workspace, terms); err != nil {
 		return err
 	}
 	q.Terms = &terms
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-func (s *Server) renewWebhook(w http.ResponseWriter, r *http.Request) error {
-	b, q, err := readChange(w, r)
-	if err != nil {
-		return err
+func (s *Server) renewWebhook(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RenewWebhookRequest) (*apitype.WebhookSecret, error) {
+	if err := b.Err(); err != nil {
+		return nil, err
 	}
-	q.Sealed = s.newHookSecret(b, q.Workspace, q.Name)
-	answer, err := s.decideInWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
-	if err != nil {
-		return err
+	q := newWebhookChange(req.WebhookRequest)
+	if q.Sealed = s.newHookSecret(b, q.Workspace, q.Name); b.Err() != nil {
+		return nil, b.Err()
 	}
-	return s.tellSecret(w, q.Workspace, q.Name, answer)
-}
-
-func (s *Server) pauseWebhook(w http.ResponseWriter, r *http.Request) error {
-	return s.setWebhookPaused(w, r, true)
-}
-
-func (s *Server) resumeWebhook(w http.ResponseWriter, r *http.Request) error {
-	return s.setWebhookPaused(w, r, false)
-}
-
-func (s *Server) setWebhookPaused(w http.ResponseWriter, r *http.Request, paused bool) error {
-	b, q, err := readChange(w, r)
+	answer, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	q.Paused = &paused
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+	return s.webhookSecret(q.Workspace, q.Name, answer)
 }
 
-func (s *Server) removeWebhook(w http.ResponseWriter, r *http.Request) error {
-	b, named, err := readChange(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.RemoveWebhook{RequestID: named.RequestID, Workspace: named.Workspace, Name: named.Name}
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+func (s *Server) pauseWebhook(w http.ResponseWriter, r *http.Request, req *apitype.WebhookRequest) error {
+	q := newWebhookChange(*req)
+	q.Paused = new(true)
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
+}
+
+func (s *Server) resumeWebhook(w http.ResponseWriter, r *http.Request, req *apitype.WebhookRequest) error {
+	q := newWebhookChange(*req)
+	q.Paused = new(false)
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
+}
+
+func (s *Server) removeWebhook(w http.ResponseWriter, r *http.Request, req *apitype.WebhookRequest) error {
+	q := &scheduler.RemoveWebhook{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }

@@ -37,16 +37,12 @@ func (s *Server) worker(w http.ResponseWriter, r *http.Request) error {
 
 // workerDied takes a statement of a worker's guard, that nothing of its session is alive (../RULES.md 6). Only workers' sessions
 // can be given up so: a node's guard speaks to nodes.
-func (s *Server) workerDied(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) workerDied(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.WorkerDiedRequest) error {
 	sees, err := s.scope(r)
 	if err != nil {
 		return err
 	}
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	id := b.RequiredString("sessionId", fields.PlainText, 200)
+	id := req.SessionID
 	if err := b.Err(); err != nil {
 		return err
 	}
@@ -66,6 +62,5 @@ func (s *Server) workerDied(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

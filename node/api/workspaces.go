@@ -34,84 +34,57 @@ func workspacesDoc(v *state.View, sees scope) map[string]apitype.Workspace {
 	return doc
 }
 
-func (s *Server) createWorkspace(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.CreateWorkspace{RequestID: b.RequestID(), Name: b.RequiredString("name", fields.PlainText, 200), Base: b.String("baseId", fields.PlainText, fields.MaxName)}
-	if err := b.Err(); err != nil {
-		return err
-	}
+func (s *Server) createWorkspace(w http.ResponseWriter, r *http.Request, req *apitype.CreateWorkspaceRequest) (*apitype.IDResponse, error) {
+	q := &scheduler.CreateWorkspace{RequestID: req.RequestID, Name: req.Name, Base: req.BaseID}
+	var err error
 	if q.Project, err = s.project(r); err != nil {
-		return err
+		return nil, err
 	}
 	answer, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := s.settled(r.Context(), w); err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, map[string]string{"id": answer.WorkspaceID})
-	return nil
+	return &apitype.IDResponse{ID: answer.WorkspaceID}, nil
 }
 
-func (s *Server) updateWorkspace(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
+func (s *Server) updateWorkspace(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.UpdateWorkspaceRequest) error {
 	rebase := b.Raw("baseId") != nil // null takes the base away
-	q := &scheduler.UpdateWorkspace{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName),
-		Name: b.String("name", fields.PlainText, 200), Rebase: rebase, Base: b.String("baseId", fields.PlainText, fields.MaxName)}
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+	q := &scheduler.UpdateWorkspace{RequestID: req.RequestID, Workspace: req.WorkspaceID,
+		Name: req.Name, Rebase: rebase, Base: req.BaseID}
+	if err := b.Err(); err != nil {
+		return err
+	}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-func (s *Server) pauseWorkspace(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.PauseWorkspace{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)}
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+func (s *Server) pauseWorkspace(w http.ResponseWriter, r *http.Request, req *apitype.WorkspaceRequest) error {
+	q := &scheduler.PauseWorkspace{RequestID: req.RequestID, Workspace: req.WorkspaceID}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-func (s *Server) resumeWorkspace(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.ResumeWorkspace{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)}
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+func (s *Server) resumeWorkspace(w http.ResponseWriter, r *http.Request, req *apitype.WorkspaceRequest) error {
+	q := &scheduler.ResumeWorkspace{RequestID: req.RequestID, Workspace: req.WorkspaceID}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-func (s *Server) archiveWorkspace(w http.ResponseWriter, r *http.Request) error {
-	b, err := readBody(w, r)
-	if err != nil {
-		return err
-	}
-	q := &scheduler.ArchiveWorkspace{RequestID: b.RequestID(), Workspace: b.RequiredString("workspaceId", fields.PlainText, fields.MaxName)}
-	return s.changeWorkspace(w, r, b, q.Workspace, q, &q.RequestID)
+func (s *Server) archiveWorkspace(w http.ResponseWriter, r *http.Request, req *apitype.WorkspaceRequest) error {
+	q := &scheduler.ArchiveWorkspace{RequestID: req.RequestID, Workspace: req.WorkspaceID}
+	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-// changeWorkspace submits a change of a workspace and answers without a body.
-func (s *Server) changeWorkspace(w http.ResponseWriter, r *http.Request, b *fields.Object, workspace string, q scheduler.Request, id *string) error {
-	if _, err := s.decideInWorkspace(w, r, b, workspace, q, id); err != nil {
+// changeWorkspace submits a change of a workspace and waits until the local replica has it.
+func (s *Server) changeWorkspace(w http.ResponseWriter, r *http.Request, workspace string, q scheduler.Request, id *string) error {
+	if _, err := s.decideInWorkspace(w, r, workspace, q, id); err != nil {
 		return err
 	}
-	if err := s.settled(r.Context(), w); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return s.settled(r.Context(), w)
 }
 
 // decideInWorkspace is decideOnce for a request about a workspace, which has to be one that the client may see.
-func (s *Server) decideInWorkspace(w http.ResponseWriter, r *http.Request, b *fields.Object, workspace string, q scheduler.Request, id *string) (scheduler.Answer, error) {
-	if err := b.Err(); err != nil {
-		return scheduler.Answer{}, err
-	}
+func (s *Server) decideInWorkspace(w http.ResponseWriter, r *http.Request, workspace string, q scheduler.Request, id *string) (scheduler.Answer, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
 	if err := s.checkWorkspace(ctx, r, workspace); err != nil {

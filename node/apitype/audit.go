@@ -18,3 +18,10 @@ type Audit struct {
 	Entries []AuditEntry `json:"entries"` // the oldest first
 	Missing []string     `json:"missing"` // names of nodes that did not answer
 }
+
+// AuditQuery is the query of GET /api/audit.
+type AuditQuery struct {
+	Since int64  `json:"since,omitempty"` // only what is not older, in milliseconds since 1970
+	Who   string `json:"who,omitempty"`   // only what the token of this name or id was used for
+	Limit int    `json:"limit,omitempty"` // only the newest: 1000 if not given, at most 10000
+}

@@ -1,9 +1,8 @@
 package apitype
 
-// BackupQuery says what a backup may leave out.
+// BackupQuery is the query of GET /api/backup. It says which blobs the backup may leave out.
 type BackupQuery struct {
-	// Base is the id of an earlier backup, BaseName what its file is called.
-	Base, BaseName string
-	// Without is the key of a blob that lists the keys of blobs that Base has, 32 bytes each; "" = nothing is left out.
-	Without string
+	Base     string `json:"base,omitempty"`     // the id of an earlier backup, whose blobs are left out
+	BaseName string `json:"baseName,omitempty"` // what the file of that backup is called
+	Without  string `json:"without,omitempty"`  // the key of a blob with the keys of what that backup has
 }

@@ -28,3 +28,25 @@ type CalendarImport struct {
 	Days  []CalendarDay `json:"days"`
 	Until string        `json:"until,omitempty"` // the last day that it covers, at which the calendar ends
 }
+
+// CalendarRequest names a calendar.
+type CalendarRequest struct {
+	Name string `json:"name" check:"text"`
+	Idempotent
+}
+
+// SetCalendarRequest is the body of POST /api/set_calendar.
+type SetCalendarRequest struct {
+	Country *string         `json:"country,omitempty"` // whose public holidays are free, for example US or DE-BY; an empty text for none
+	Weekend []string        `json:"weekend,omitempty"` // mon to sun, or an empty list for none; at first that of the country, or sat and sun
+	Days    []CalendarDay   `json:"days,omitempty"`    // to add
+	Forget  []string        `json:"forget,omitempty"`  // dates that were added, or names of imported files
+	Import  *CalendarImport `json:"import,omitempty"`
+	CalendarRequest
+}
+
+// CalendarsQuery is the query of GET /topics/calendars.
+type CalendarsQuery struct {
+	Year int `json:"year,omitempty"` // of the days; the next twelve months if it is left out
+	ReadQuery
+}

@@ -47,3 +47,19 @@ type RunningLimit struct {
 	Target      string `json:"target"`
 	AssignedAt  int64  `json:"assignedAt"`
 }
+
+// SetConcurrencyRequest is the body of POST /api/set_concurrency.
+type SetConcurrencyRequest struct {
+	WorkspaceID string  `json:"workspaceId" check:"text"`
+	Name        string  `json:"name" check:"text"` // that executions need; customer:{id} stands for all customers that have no limit of their own
+	Limit       *int    `json:"limit,omitempty"`   // from 0
+	Rate        *string `json:"rate,omitempty"`    // instead of a limit: how many may start in a time, such as 10/m or 100/15m
+	Idempotent
+}
+
+// ClearConcurrencyRequest is the body of POST /api/clear_concurrency.
+type ClearConcurrencyRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Name        string `json:"name" check:"text"`
+	Idempotent
+}

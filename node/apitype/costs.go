@@ -90,3 +90,17 @@ func cell(text string) string {
 	}
 	return b.String()
 }
+
+// CostsQuery is the query of GET /api/costs and GET /api/costs.csv.
+type CostsQuery struct {
+	WorkspaceID string `json:"workspaceId"`
+	By          string `json:"by,omitempty"`       // workflow, task, run, person, node, label, or label:NAME; workflow if not given
+	RunID       string `json:"runId,omitempty"`    // only this run, whatever else selects runs
+	Since       int64  `json:"since,omitempty"`    // runs that were created then or later, ms; 30 days before until if not given
+	Until       int64  `json:"until,omitempty"`    // and earlier than this
+	Workflow    string `json:"workflow,omitempty"` // this and the next two as for /api/runs
+	Status      string `json:"status,omitempty"`
+	Search      string `json:"search,omitempty"`
+	Limit       int    `json:"limit,omitempty"` // of the rows; 100 if not given, and none for the file
+	ReadQuery
+}

@@ -49,3 +49,41 @@ type DeploymentCode struct {
 
 // DeploymentHost is a node that serves what is deployed. Trouble is why it cannot import the code that was asked for, "" for nothing known.
 type DeploymentHost struct{ ID, Name, Trouble string }
+
+// DeployRequest is the body of POST /api/deploy.
+type DeployRequest struct {
+	WorkspaceID string          `json:"workspaceId" check:"text"`
+	Name        string          `json:"name" check:"deployment"` // letters, digits, dots, _ and -, at most 63
+	Bundle      string          `json:"bundle" check:"text"`     // the key of the blob that has the code: a tar, compressed with zstd, whose paths are those of the modules
+	Modules     []string        `json:"modules"`                 // to import
+	Expects     int             `json:"expects,omitempty"`       // the version that is current as far as you know, 0 for none; if it is another one by now, nothing changes
+	Environment json.RawMessage `json:"environment,omitempty"`   // how the Python environment is made; if it is left out, each node uses its own
+	Replace     bool            `json:"replace,omitempty"`       // take over modules that another deployment or a node by itself serves, for new runs
+	Script      bool            `json:"script,omitempty"`        // a single file that is sent only to be run: its schedules do not start, and it is removed when the workspace has 100 deployments
+	Repair      bool            `json:"repair,omitempty"`        // the code is a repair that the project may lack; 'coflux deploy' warns before it undoes that
+	RenameOptions
+	Idempotent
+}
+
+// RenameOptions say what happens if a trigger of the new version seems to be renamed.
+type RenameOptions struct {
+	ConfirmRenames bool `json:"confirmRenames,omitempty"` // if a trigger looks renamed, refuse with trigger_renamed; the details map new names to old ones
+	CarryOver      bool `json:"carryOver,omitempty"`      // give a trigger that looks renamed the state and pause of the old one
+}
+
+// RollbackRequest is the body of POST /api/rollback.
+type RollbackRequest struct {
+	WorkspaceID   string `json:"workspaceId" check:"text"`
+	Name          string `json:"name" check:"deployment"`
+	Version       int    `json:"version,omitempty"` // to go back to; if it is left out, the newest one whose code differs from the current
+	Expects       int    `json:"expects,omitempty"` // as for a deployment, but may be left out
+	RenameOptions `check:"deferred"`
+	Idempotent
+}
+
+// RemoveDeploymentRequest is the body of POST /api/remove_deployment.
+type RemoveDeploymentRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Name        string `json:"name" check:"deployment"`
+	Idempotent
+}

@@ -73,3 +73,38 @@ type DeskStarted struct {
 type OpenedLink struct {
 	Link string `json:"link"` // the id of its token, for link=ID in later requests
 }
+
+// DeskStartRequest is the body of POST /api/desk/start.
+type DeskStartRequest struct {
+	RequestID   string                     `json:"requestId,omitempty" check:"ulid"` // a ULID; a repeat with the same one starts no second run
+	WorkspaceID string                     `json:"workspaceId" check:"text"`
+	Module      string                     `json:"module" check:"module"`
+	Target      string                     `json:"target" check:"target"`
+	Values      map[string]json.RawMessage `json:"values,omitempty"` // the arguments by name. Files have to be the caller's own uploads
+}
+
+// DeskRunRequest names a run that was started at the desk.
+type DeskRunRequest struct {
+	RunID string `json:"runId" check:"text"`
+}
+
+// DeskMailRequest is the body of POST /api/desk/mail.
+type DeskMailRequest struct {
+	RunID string  `json:"runId" check:"text"`
+	To    string  `json:"to" check:"text"` // one mail address
+	At    *string `json:"at,omitempty"`    // the path below which a proxy has the page, for the link in the mail
+}
+
+// OpenLinkRequest is the body of POST /api/open_link.
+type OpenLinkRequest struct {
+	Token string `json:"token" check:"text,200"` // what the link has behind its #
+}
+
+// DeskFileQuery is the query of GET /api/desk/file.
+type DeskFileQuery struct {
+	Link  string `json:"link,omitempty"` // what open_link has answered, in a browser; all requests of the desk take it
+	RunID string `json:"runId"`
+	Key   string `json:"key"`           // as the document of the run has it
+	PDF   string `json:"pdf,omitempty"` // if present, the file is sent as a PDF for the browser to display
+	BlobQuery
+}

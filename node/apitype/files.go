@@ -18,3 +18,14 @@ func (p Parameter) TakesFiles() bool {
 	var compact bytes.Buffer
 	return json.Compact(&compact, p.Schema) == nil && bytes.Contains(compact.Bytes(), []byte(`"title":"`+FileTitle+`"`))
 }
+
+// UploadFileQuery is the query of PUT /api/upload_file.
+type UploadFileQuery struct {
+	WorkspaceID string `json:"workspaceId"`
+	Name        string `json:"name"` // of the file, without a directory
+}
+
+// BlobQuery is the query of GET /blobs/{key...}.
+type BlobQuery struct {
+	Page string `json:"page,omitempty"` // if present, the content is sent as a sandboxed HTML page
+}

@@ -37,3 +37,13 @@ type WorkflowKeep struct {
 	KeepMs   *int64 `json:"keepMs"`   // null where the workspace's bound holds
 	KeepRuns *int64 `json:"keepRuns"` // likewise
 }
+
+// SetHistoryRequest is the body of POST /api/set_history.
+type SetHistoryRequest struct {
+	WorkspaceID    string `json:"workspaceId,omitempty" check:"text"`  // if it is left out: what holds for all workspaces without a setting of their own
+	Workflow       string `json:"workflow,omitempty" check:"text,200"` // MODULE/TARGET: only keepMs and keepRuns, and only for this workflow of the workspace
+	ArchiveAfterMs *int64 `json:"archiveAfterMs,omitempty"`            // archive finished runs after so many ms; always of the whole mesh
+	KeepMs         *int64 `json:"keepMs,omitempty"`                    // remove runs so many ms after their end
+	KeepRuns       *int64 `json:"keepRuns,omitempty"`                  // keep the newest so many runs
+	KeepBytes      *int64 `json:"keepBytes,omitempty"`                 // keep the newest runs that take so many bytes together
+}

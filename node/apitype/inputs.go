@@ -31,3 +31,21 @@ type InputResponse struct {
 	CreatedBy *Actor          `json:"createdBy"`
 	Value     json.RawMessage `json:"value,omitempty"`
 }
+
+// GetInputRequest is the body of POST /api/get_input.
+type GetInputRequest struct {
+	InputID string `json:"inputId" check:"text"`
+}
+
+// RespondInputRequest is the body of POST /api/respond_input.
+type RespondInputRequest struct {
+	InputID string          `json:"inputId" check:"text"`
+	Value   json.RawMessage `json:"value,omitempty"` // has to fit the schema of the input; null if it is left out
+	Idempotent
+}
+
+// DismissInputRequest is the body of POST /api/dismiss_input.
+type DismissInputRequest struct {
+	InputID string `json:"inputId" check:"text"`
+	Idempotent
+}

@@ -22,3 +22,39 @@ type LogPage struct {
 	Reached int64  `json:"reached,omitempty"` // up to which time a search has come, ms
 	Silent  int    `json:"silent,omitempty"`  // how many nodes have not answered
 }
+
+// LogsQuery is the query of GET /logs.
+type LogsQuery struct {
+	Run string `json:"run"`
+	EntryFilter
+	LineFilter
+	Last     int    `json:"last,omitempty"`     // the newest so many lines, at most 1000, instead of the first ones; they are in the order of time
+	Before   string `json:"before,omitempty"`   // with last: the field earlier of a page, for the lines before it
+	Patience int    `json:"patience,omitempty"` // after so many ms, at most 10000, a search answers with what it has found and how far it has come, instead of a refusal
+}
+
+// LogTextQuery is the query of GET /logs/text.
+type LogTextQuery struct {
+	Run string `json:"run"`
+	LineFilter
+	Execution  string `json:"execution,omitempty"`  // only of this execution, or of this step
+	Workspaces string `json:"workspaces,omitempty"` // only of these workspaces: ids, separated by commas
+	From       int    `json:"from,omitempty"`       // only what was stored since then, ms since 1970
+}
+
+// LineFilter selects log lines.
+type LineFilter struct {
+	Level int    `json:"level,omitempty"` // only lines of this level or above: 0 debug, 1 stdout, 2 info, 3 stderr, 4 warning, 5 error
+	Grep  string `json:"grep,omitempty"`  // only lines that match this regular expression (RE2), with or without the codes that colour their text
+	Steps string `json:"steps,omitempty"` // only of the step with this number, and of all that it has called; NUMBER/MODULE/TARGET: only of its calls of one target, and of what these have called
+	Until int    `json:"until,omitempty"` // only what was stored before then, ms since 1970
+}
+
+// EntryFilter selects log lines or metric points.
+type EntryFilter struct {
+	Execution  string `json:"execution,omitempty"`  // only of this execution, or of this step
+	Workspaces string `json:"workspaces,omitempty"` // only of these workspaces: ids, separated by commas
+	From       int    `json:"from,omitempty"`       // only what was stored since then, ms since 1970
+	After      string `json:"after,omitempty"`      // the cursor of an earlier page: go on behind it
+	Cursor     string `json:"cursor,omitempty"`     // the same for a stream: the field cursor of the last event
+}

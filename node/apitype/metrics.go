@@ -27,3 +27,10 @@ type MetricPage struct {
 	Metrics []MetricPoint `json:"metrics"`
 	Cursor  *string       `json:"cursor"` // gives what comes behind, as the parameter after; null if there was nothing
 }
+
+// MetricsQuery is the query of GET /metrics.
+type MetricsQuery struct {
+	Run string `json:"run,omitempty"` // without run and execution, the reply is the text that Prometheus reads
+	EntryFilter
+	Keys string `json:"keys,omitempty"` // only these metrics, separated by commas
+}

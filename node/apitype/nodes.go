@@ -202,3 +202,32 @@ type Standing struct {
 	// Leaving tells by id of each node that is being removed what its removal waits for.
 	Leaving map[string]string `json:"leaving,omitempty"`
 }
+
+// RemoveNodeRequest is the body of POST /api/remove_node.
+type RemoveNodeRequest struct {
+	Node      string `json:"node" check:"text,200"`            // its id or name
+	Destroyed bool   `json:"destroyed,omitempty"`              // its disk is lost: do not wait for what only this node had
+	Action    string `json:"action,omitempty" check:"text,10"` // look: only tell how far the removal is; cancel: let the node stay
+}
+
+// LoseNodeRequest is the body of POST /api/lose_node.
+type LoseNodeRequest struct {
+	Node string `json:"node" check:"text"` // its id or name
+}
+
+// DrainNodeRequest is the body of POST /api/drain_node.
+type DrainNodeRequest struct {
+	Node string `json:"node" check:"text"` // its id or name
+	Back bool   `json:"back,omitempty"`    // end the drain
+}
+
+// CreateJoinTokenRequest is the body of POST /api/create_join_token.
+type CreateJoinTokenRequest struct {
+	Uses *int   `json:"uses,omitempty"` // how many machines may join with it; default 10
+	TTL  *int64 `json:"ttl,omitempty"`  // seconds until it expires; default 3600
+}
+
+// SetLeaseRequest is the body of POST /api/set_lease.
+type SetLeaseRequest struct {
+	Lease int64 `json:"lease,omitempty" check:"millis"` // ms; 0 = the default
+}

@@ -18,3 +18,9 @@ type Queued struct {
 	// Reason says why no session could take it, however many slots were free.
 	Reason *string `json:"reason"`
 }
+
+// QueueQuery is the query of GET /topics/workspaces/{workspace}/queue.
+type QueueQuery struct {
+	Limit int `json:"limit,omitempty"` // at most 10,000. The header Coflux-Left-Off says how many more there are
+	ReadQuery
+}

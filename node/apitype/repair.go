@@ -71,3 +71,23 @@ type ExactValue struct {
 	Exact  string          `json:"exact,omitempty"`  // a pickle, base64
 	Masked bool            `json:"masked,omitempty"` // it has *** in place of a secret
 }
+
+// RepairRequest repairs a step. With neither Arguments nor Result, the step continues with the current code.
+type RepairRequest struct {
+	Step      string            `json:"stepId" check:"text,200"`
+	Arguments map[string]string `json:"arguments,omitempty"` // JSON texts that replace arguments, by their position from 1
+	Result    string            `json:"result,omitempty"`    // a JSON text that is handed in instead of running the step
+	Note      string            `json:"note,omitempty"`      // why; the run shows it
+	Alone     bool              `json:"alone,omitempty"`     // the workflow is not run again, although it has failed
+	Repeat    bool              `json:"repeat,omitempty"`    // steps that have succeeded may run again
+	Check     bool              `json:"check,omitempty"`     // nothing is changed, but a refusal is the same
+	// ResultValue replaces Result. It is a Python value as the Python client encodes arguments.
+	ResultValue string `json:"resultValue,omitempty"`
+}
+
+// RepairStepRequest is the body of POST /api/repair_step.
+type RepairStepRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	RepairRequest
+	Idempotent
+}

@@ -15,3 +15,18 @@ type Rotated struct {
 	// AdminToken replaces the first token of the mesh, which ended with the old secret. It is empty if the mesh had none.
 	AdminToken string `json:"adminToken,omitempty"`
 }
+
+// SetSecretRequest is the body of POST /api/set_secret.
+type SetSecretRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Name        string `json:"name" check:"text"` // of the environment variable that it becomes
+	Value       string `json:"value"`             // at least 8 characters, at most 32 KiB
+	Idempotent
+}
+
+// DeleteSecretRequest is the body of POST /api/delete_secret.
+type DeleteSecretRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Name        string `json:"name" check:"text"`
+	Idempotent
+}

@@ -19,3 +19,18 @@ type StreamPage struct {
 		Error  *Failure `json:"error"`
 	} `json:"ended"`
 }
+
+// ReadStreamQuery is the query of GET /api/read_stream.
+type ReadStreamQuery struct {
+	WorkspaceID string `json:"workspaceId"`
+	StreamID    string `json:"streamId"`
+	From        int64  `json:"from,omitempty"`      // the number of the first item that is wanted, 0 if it is left out
+	TimeoutMs   int    `json:"timeoutMs,omitempty"` // at most 300,000; 30,000 if it is left out
+	ReadQuery
+}
+
+// StreamQuery is the query of GET /topics/workspaces/{workspace}/streams/{stream}.
+type StreamQuery struct {
+	Before int64 `json:"before,omitempty"` // show the items before the one with this number; the newest if it is left out
+	ReadQuery
+}

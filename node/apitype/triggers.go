@@ -83,3 +83,15 @@ type TriggeredRun struct {
 	Status string `json:"status,omitempty"`
 	Error  string `json:"error,omitempty"`
 }
+
+// TriggerRequest names a trigger.
+type TriggerRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Name        string `json:"name" check:"text,201"` // that of its workflow, module/name
+	Idempotent
+}
+
+// TriggersQuery is the query of GET /topics/workspaces/{workspace}/triggers.
+type TriggersQuery struct {
+	Name string `json:"name,omitempty"` // only this trigger
+}

@@ -117,3 +117,32 @@ type MissingWorkflow struct {
 	Served    bool   // nodes serve the module, or the package that it lies in
 	Stale     bool   // one of these reads changed code only when it starts
 }
+
+// RegisterManifestsRequest is the body of POST /api/register_manifests.
+type RegisterManifestsRequest struct {
+	WorkspaceID string                           `json:"workspaceId" check:"text"`
+	Manifests   map[string]map[string]Definition `json:"manifests" check:"deferred"`      // module -> workflow -> definition. The workflows of a module replace those that it had
+	Worker      string                           `json:"worker,omitempty" check:"worker"` // the id of the worker that registers them. Its schedules count only if its code is new to the mesh; without an id they always count
+	Idempotent
+}
+
+// WatchOptions say what alerts check about a workflow.
+type WatchOptions struct {
+	LateAfter int64  `json:"lateAfter,omitempty" check:"millis"`       // ms after its due time by which a run must have started
+	Deadline  int64  `json:"deadline,omitempty" check:"millis"`        // ms after its due time by which a run must have finished
+	OnFailure string `json:"onFailure,omitempty" check:"workflow,200"` // the workflow to start when a run fails, as module/name
+}
+
+// ArchiveModuleRequest is the body of POST /api/archive_module.
+type ArchiveModuleRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	ModuleName  string `json:"moduleName" check:"module"`
+	Idempotent
+}
+
+// SearchQuery is the query of GET /api/search.
+type SearchQuery struct {
+	WorkspaceID string `json:"workspaceId"`
+	Query       string `json:"query"` // beginnings of the words in the names
+	ReadQuery
+}

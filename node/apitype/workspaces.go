@@ -9,3 +9,24 @@ type Workspace struct {
 	PausedAt int64  `json:"pausedAt,omitempty"`
 	PausedBy string `json:"pausedBy,omitempty"`
 }
+
+// CreateWorkspaceRequest is the body of POST /api/create_workspace.
+type CreateWorkspaceRequest struct {
+	Name   string `json:"name" check:"text,200"`
+	BaseID string `json:"baseId,omitempty" check:"text"` // the workspace that it is based on
+	Idempotent
+}
+
+// UpdateWorkspaceRequest is the body of POST /api/update_workspace.
+type UpdateWorkspaceRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Name        string `json:"name,omitempty" check:"text,200"`
+	BaseID      string `json:"baseId,omitempty" check:"text"` // null takes the base away
+	Idempotent
+}
+
+// WorkspaceRequest names a workspace.
+type WorkspaceRequest struct {
+	WorkspaceID string `json:"workspaceId" check:"text"`
+	Idempotent
+}

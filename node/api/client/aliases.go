@@ -79,6 +79,7 @@ type (
 	Reference         = apitype.Reference
 	Removal           = apitype.Removal
 	Repair            = apitype.Repair
+	RepairRequest     = apitype.RepairRequest
 	Repaired          = apitype.Repaired
 	Rerun             = apitype.Rerun
 	ResourceUse       = apitype.ResourceUse

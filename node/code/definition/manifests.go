@@ -12,10 +12,6 @@ import (
 
 // ParseManifests reads module -> name -> definition.
 func ParseManifests(b *fields.Object, field string) (out []scheduler.ModuleManifest) {
-	if !b.Has(field) {
-		b.Missing(field)
-		return nil
-	}
 	var given map[string]map[string]json.RawMessage
 	b.Field(field, &given)
 	refuse := func(what string, err error) []scheduler.ModuleManifest {

@@ -10,25 +10,15 @@ import (
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
-// ParseOptions reads how a run is to be made. What a submission leaves out is as the workflow is registered.
-func ParseOptions(b *fields.Object) state.Options {
-	d := apitype.Definition{Retries: objectIn[apitype.Retries](b, "retries"), Defer: objectIn[apitype.Defer](b, "defer"), Cache: objectIn[apitype.Cache](b, "cache")}
-	for field, out := range map[string]any{"delay": &d.Delay, "timeout": &d.Timeout, "lease": &d.Lease, "memo": &d.Memo, "recurrent": &d.Recurrent,
-		"durable": &d.Durable, "priority": &d.Priority, "waitFor": &d.WaitFor} {
-		b.Field(field, out)
-	}
-	o := newOptions(b, d)
-	o.Requires = parseTags(b, "requires")
+// ParseOptions converts the options of a submission, and records their problems in b.
+func ParseOptions(b *fields.Object, req *apitype.SubmitWorkflowRequest) state.Options {
+	o := newOptions(b, apitype.Definition{
+		Retries: (*apitype.Retries)(req.Retries), Defer: (*apitype.Defer)(req.Defer), Cache: (*apitype.Cache)(req.Cache),
+		Delay: req.Delay, Timeout: req.Timeout, Lease: req.Lease, Priority: req.Priority, WaitFor: req.WaitFor,
+		Memo: req.Memo, Recurrent: req.Recurrent, Durable: req.Durable,
+	})
+	o.Requires = parseTags(b, req.Requires)
 	return o
-}
-
-// objectIn decodes an object, nil if it is left out or wrong.
-func objectIn[T any](b *fields.Object, field string) *T {
-	out := new(T)
-	if b.Field(field, out); !b.Has(field) || b.Failed(field) {
-		return nil
-	}
-	return out
 }
 
 // newOptions gives the options in a definition, without its tags, as the scheduler reads them. It notes in b what is wrong with them.

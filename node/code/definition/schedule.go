@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -14,25 +15,20 @@ import (
 var planFields = map[string][]string{"cron": {"Cron", "Every"}, "every": {"Cron", "Every"}, "timezone": {"Zone"}, "overlap": {"Overlap"}, "catchUp": {"CatchUp"},
 	"jitter": {"Jitter"}, "requires": {"Requires"}, "priority": {"Priority"}, "labels": {"Labels"}, "calendar": {"Calendar"}, "freeDay": {"FreeDay"}}
 
-// ParsePlan reads when a schedule is due and what happens then. What is wrong with the timing is said by the scheduler.
-func ParsePlan(b *fields.Object) (p state.Plan, given []string) {
+// ParsePlan converts the options of a schedule, which were decoded from b, and records their
+// problems in b. given names the fields of the plan that b sets. The scheduler validates the timing.
+func ParsePlan(b *fields.Object, o apitype.ScheduleOptions) (p state.Plan, given []string) {
 	for field, names := range planFields {
 		if b.Raw(field) != nil {
 			given = append(given, names...)
 		}
 	}
 	slices.Sort(given)
-	b.Field("cron", &p.Cron)
-	b.Field("timezone", &p.Zone)
-	b.Field("calendar", &p.Calendar)
-	b.Field("freeDay", &p.FreeDay)
-	b.Field("overlap", &p.Overlap)
-	if p.Every = b.Millis("every"); len(p.Cron) > 200 {
+	p = state.Plan{Cron: o.Cron, Every: o.Every, Zone: o.Timezone, Calendar: o.Calendar, FreeDay: o.FreeDay, Overlap: o.Overlap,
+		Jitter: o.Jitter, Requires: parseTags(b, o.Requires), Priority: o.Priority, Labels: o.Labels}
+	if len(p.Cron) > 200 {
 		b.Invalid("cron", "at most 200 characters")
 	}
-	p.Jitter, p.Requires = b.Millis("jitter"), parseTags(b, "requires")
-	b.Field("priority", &p.Priority)
-	b.Field("labels", &p.Labels)
 	switch {
 	case !b.Has("catchUp"):
 		p.CatchUp = scheduler.DefaultCatchUp
@@ -53,7 +49,9 @@ func parseSchedule(text json.RawMessage) (*state.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, _ := ParsePlan(in)
+	var options apitype.ScheduleOptions
+	in.Decode(&options)
+	p, _ := ParsePlan(in, options)
 	if in.Err() != nil {
 		return nil, errors.New("its schedule: " + in.Message())
 	}

@@ -7,18 +7,16 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// parseTags reads an object of tags that may be left out: name -> text, true, false or a list of texts.
-func parseTags(b *fields.Object, field string) state.Tags {
-	var given map[string]apitype.TagValues
-	b.Field(field, &given)
-	if b.Failed(field) {
+// parseTags converts and validates the field requires.
+func parseTags(b *fields.Object, given map[string]apitype.TagValues) state.Tags {
+	if b.Failed("requires") {
 		return nil
 	}
 	tags := state.Tags{}
 	for name, values := range given {
 		tags[name] = values
 	}
-	return checkTags(b, field, tags)
+	return checkTags(b, "requires", tags)
 }
 
 // checkTags gives tags, nil for none, and notes what is wrong with them.

@@ -5,10 +5,11 @@ import (
 	"errors"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
-// parseWatch reads what the definition of a workflow says about trouble, nil for nothing.
+// parseWatch decodes the alert options of a definition. It returns nil if there are none.
 func parseWatch(text json.RawMessage) (*state.Watched, error) {
 	if len(text) == 0 || string(text) == "null" {
 		return nil, nil
@@ -17,9 +18,10 @@ func parseWatch(text json.RawMessage) (*state.Watched, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &state.Watched{LateAfter: in.Millis("lateAfter"), Deadline: in.Millis("deadline"), OnFailure: in.String("onFailure", fields.WorkflowName, 2*fields.MaxName)}
+	var o apitype.WatchOptions
+	in.Decode(&o)
 	if in.Err() != nil {
 		return nil, errors.New("its watch: " + in.Message())
 	}
-	return w, nil
+	return &state.Watched{LateAfter: o.LateAfter, Deadline: o.Deadline, OnFailure: o.OnFailure}, nil
 }

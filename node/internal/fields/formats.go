@@ -56,8 +56,8 @@ func (o *Object) String(field string, format Format, maxBytes int) (s string) {
 	return s
 }
 
-// RequestID returns the client's id of the request, or "" if it sent none.
-func (o *Object) RequestID() (id string) {
+// requestID returns the client's id of the request, or "" if it sent none.
+func (o *Object) requestID() (id string) {
 	o.Field("requestId", &id)
 	if _, err := ulid.ParseStrict(id); o.Has("requestId") && err != nil {
 		o.Invalid("requestId", "a ULID, such as "+ulid.Make().String()+"; make one for each change, and send the change again with the same one")

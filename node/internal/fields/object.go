@@ -59,6 +59,12 @@ func (o *Object) Missing(field string) { o.Reject(field, "required", field+" is 
 // Invalid records that a field has an invalid value. want describes the valid ones.
 func (o *Object) Invalid(field, want string) { o.Reject(field, "invalid", field+" takes "+want) }
 
+// Ignore drops the problem that was recorded for a field.
+func (o *Object) Ignore(field string) {
+	delete(o.codes, field)
+	delete(o.messages, field)
+}
+
 // Failed reports whether a problem was recorded for a field.
 func (o *Object) Failed(field string) bool { return o.codes[field] != "" }
 

@@ -1,0 +1,114 @@
+package api
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// mux builds one entry per path, so that a wrong method is told from a wrong path.
+func (s *Server) mux() http.Handler {
+	byPath := map[string]map[string]handler{}
+	for _, r := range routes {
+		if byPath[r.path] == nil {
+			byPath[r.path] = map[string]handler{}
+		}
+		byPath[r.path][r.method] = permitted(r)
+	}
+	mux := http.NewServeMux()
+	for path, methods := range byPath {
+		mux.Handle(path, s.serve(dispatch(methods)))
+	}
+	for _, prefix := range []string{"/api/", "/topics/", "/debug/", hookPath} {
+		mux.Handle(prefix, s.serve(unknownPath))
+	}
+	if s.Page != nil {
+		mux.Handle("/", s.Page)
+	} else {
+		mux.Handle("/", s.serve(unknownPath))
+	}
+	return mux
+}
+
+// permitted is the handler of a route for those who may use it.
+func permitted(to route) handler {
+	if to.needs.role == "" {
+		panic("the route " + to.path + " does not say who may use it") // a bug, met by every test
+	}
+	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
+		noteOf(r).takes(to)
+		asked, err := s.allow(r, to.needs)
+		if err == nil {
+			err = to.handle(s, w, asked)
+			r.Body = asked.Body // a body that was read can be read again by passOn
+		}
+		return err
+	}
+}
+
+func unknownPath(_ *Server, _ http.ResponseWriter, r *http.Request) error {
+	return notFound("path", r.URL.Path)
+}
+
+func dispatch(methods map[string]handler) handler {
+	var names []string
+	for m := range methods {
+		names = append(names, m)
+	}
+	if methods["GET"] != nil && methods["HEAD"] == nil {
+		names = append(names, "HEAD")
+	}
+	slices.Sort(names)
+	allow := strings.Join(names, ", ")
+	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
+		h := methods[r.Method]
+		if h == nil && r.Method == http.MethodHead {
+			h = methods[http.MethodGet]
+		}
+		if h == nil {
+			w.Header().Set("Allow", allow)
+			return &apitype.Error{Code: apitype.CodeMethod, Message: "this path does not answer " + fields.Quote(r.Method), Hint: "it answers " + allow}
+		}
+		return h(s, w, r)
+	}
+}
+
+// serve makes an http.Handler of a handler: its error is the reply.
+func (s *Server) serve(h handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		err := h(s, w, r)
+		if isForOthers(err) {
+			err = s.passOn(w, r, err)
+		}
+		if err != nil {
+			s.refuse(w, r, err)
+		}
+	})
+}
+
+// refuse answers with an error. What is internal goes to the log, as the client is not told.
+func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
+	e := asError(err)
+	noteOf(r).refused(e.Code)
+	if backToDesk(w, r, e) {
+		return
+	}
+	if forwarded(r) {
+		w.Header().Set(errorCode, e.Code)
+	}
+	if e.Code == scheduler.CodeInternal && r.Context().Err() == nil {
+		s.Logger.Error("request failed", "method", r.Method, "path", r.URL.Path, "error", err)
+	}
+	status := statuses[e.Code]
+	if status == 0 {
+		status = http.StatusInternalServerError
+	}
+	if status == http.StatusServiceUnavailable && e.Code != apitype.CodeNoQuorum {
+		w.Header().Set("Retry-After", "1")
+	}
+	writeJSON(w, status, e)
+}

@@ -1,0 +1,146 @@
+package api
+
+import (
+	"encoding/json"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
+
+// This file has what the OpenAPI document needs beyond the Go types.
+
+// unions are what Go knows as any, by type and field.
+var unions = map[string]union{
+	"executionDoc.Dependencies":  {"Dependency", []any{resultDependency{}, inputDependency{}, assetReference{}}},
+	"executionDoc.Result":        result,
+	"awaited.Result":             result,
+	"awaitedRun.Result":          result,
+	"linkedResult.Result":        result,
+	"valueDoc.References":        {"Reference", []any{executionReference{}, inputReference{}, assetReference{}, logAsset{}, fragmentReference{}}},
+	"PostMetricsRequest.Entries": {"PostedMetric", []any{postedPoint{}, postedDefinition{}}},
+	"matchesDoc.Matches":         {"Match", []any{moduleMatch{}, targetMatch{}}},
+}
+
+type union struct {
+	name  string
+	forms []any
+}
+
+// orNull are lists that may be null in replies.
+var orNull = []string{"inputDoc.Actions", "Workflow.Parameters"}
+
+// renamed are the released names of schemas, by Go type. Other schemas have the name of their type,
+// without the suffix Doc, and with Body for Request.
+var renamed = map[string]string{
+	"BackfillOptions":          "EachBody",
+	"CacheOptions":             "GivenCache",
+	"CancelExecutionRequest":   "CancelBody",
+	"Configuration":            "Options",
+	"CreateJoinTokenRequest":   "JoinTokenBody",
+	"CreateTokenResponse":      "NewToken",
+	"DeclaredLimit":            "Declared",
+	"DeferOptions":             "GivenDefer",
+	"Definition":               "WorkflowDefinition",
+	"DeleteAlertRequest":       "AlertBody",
+	"Discovery":                "Discover",
+	"DismissInputRequest":      "DismissBody",
+	"ExecRef":                  "ExecutionName",
+	"GetInputRequest":          "InputBody",
+	"HoldBlobsRequest":         "HoldBody",
+	"IDResponse":               "Id",
+	"InputResponse":            "Response",
+	"InputSummary":             "OpenInput",
+	"Keep":                     "Bounds",
+	"LoginResponse":            "Login",
+	"MetricPage":               "MetricsPage",
+	"MetricPoint":              "MetricEntry",
+	"OKResponse":               "Ok",
+	"Queued":                   "QueuedExecution",
+	"Readiness":                "Ready",
+	"RegisterManifestsRequest": "RegisterBody",
+	"RemoveIssuerRequest":      "IssuerBody",
+	"RepairStepRequest":        "RepairBody",
+	"RerunStepRequest":         "RerunBody",
+	"RespondInputRequest":      "RespondBody",
+	"RetryOptions":             "GivenRetries",
+	"RunPage":                  "RunsPage",
+	"RunScheduleResponse":      "ScheduledRun",
+	"ScheduleOptions":          "ScheduleTerms",
+	"ScheduleOutcome":          "DueTime",
+	"SetLeaseRequest":          "LeaseBody",
+	"StrandedRun":              "Stranded",
+	"SubmitWorkflowRequest":    "SubmitBody",
+	"SubmitWorkflowResponse":   "Submitted",
+	"WatchOptions":             "RegisteredWatch",
+	"WorkflowKeep":             "WorkflowBounds",
+	"WorkspaceRecord":          "WorkspaceHistory",
+	"runRef":                   "NewestRun",
+}
+
+var result = union{"Result", []any{valueResult{}, errorResult{}, lostResult{}, followedResult{}, linkedResult{}, cancelledResult{}}}
+
+// describedAs has types for the fields whose Go type does not say what clients may send.
+var describedAs = map[string]any{
+	"RegisterManifestsRequest.Manifests": map[string]map[string]registeredWorkflow{},
+	"PostLogsRequest.Messages":           []postedLog{},
+	"PostMetricsRequest.Entries":         []any{},
+}
+
+type givenLimits struct {
+	Memory int64 `json:"memory,omitempty"` // bytes
+	CPU    int64 `json:"cpu,omitempty"`    // seconds of processor time
+	Files  int64 `json:"files,omitempty"`  // open files
+}
+
+type registeredWorkflow struct {
+	Parameters  []registeredParameter    `json:"parameters"`            // at most 20
+	WaitFor     []int                    `json:"waitFor"`               // indexes of parameters whose executions must be over before the start
+	Delay       int64                    `json:"delay"`                 // start after so many ms
+	Instruction string                   `json:"instruction,omitempty"` // what people should know who start it, at most 5000 characters
+	Limits      *givenLimits             `json:"limits,omitempty"`      // what each process of an execution may use
+	Share       []string                 `json:"share,omitempty"`       // the groups that may start it at the desk
+	Schedule    *apitype.ScheduleOptions `json:"schedule,omitempty"`    // starts it at fixed times
+	Trigger     *apitype.Source          `json:"trigger,omitempty"`     // starts it on events
+	Watch       *apitype.WatchOptions    `json:"watch,omitempty"`       // what alerts check
+	apitype.RunOptions
+}
+
+type registeredParameter struct {
+	Name       string          `json:"name"`
+	Default    *string         `json:"default,omitempty"`    // JSON text
+	Annotation *string         `json:"annotation,omitempty"` // as Python writes it
+	Optional   bool            `json:"optional,omitempty"`   // it has a default that JSON cannot express
+	Schema     json.RawMessage `json:"schema,omitempty"`     // a JSON Schema that arguments have to fit
+}
+
+type postedLog struct {
+	RunID       string                     `json:"runId"`
+	ExecutionID string                     `json:"executionId"`
+	WorkspaceID string                     `json:"workspaceId,omitempty"`
+	Timestamp   int64                      `json:"timestamp,omitempty"` // ms since 1970; now if it is left out
+	Level       int                        `json:"level,omitempty"`     // 0 debug, 1 stdout, 2 info, 3 stderr, 4 warning, 5 error
+	Template    *string                    `json:"template,omitempty"`  // the text, with {name} for values
+	Values      map[string]json.RawMessage `json:"values,omitempty"`
+	Origin      string                     `json:"origin,omitempty"` // with seq: what tells a line that comes twice
+	Seq         uint64                     `json:"seq,omitempty"`
+}
+
+type postedPoint struct {
+	Key   string  `json:"key"`
+	Value float64 `json:"value"`
+	At    float64 `json:"at"` // the place on the x axis
+	postedEntry
+}
+
+type postedDefinition struct {
+	Metric json.RawMessage `json:"metric"` // as workers of this version send it
+	postedEntry
+}
+
+type postedEntry struct {
+	RunID       string `json:"runId"`
+	ExecutionID string `json:"executionId"`
+	WorkspaceID string `json:"workspaceId,omitempty"`
+	Timestamp   int64  `json:"timestamp,omitempty"` // ms since 1970; now if it is left out
+	Origin      string `json:"origin,omitempty"`    // with seq: what tells an entry that comes twice
+	Seq         uint64 `json:"seq,omitempty"`
+}

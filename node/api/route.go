@@ -1,0 +1,121 @@
+package api
+
+import (
+	"net/http"
+	"reflect"
+
+	"github.com/coflux-mesh/coflux/node/internal/fields"
+)
+
+// handler answers a request, or returns the error to answer with.
+type handler func(*Server, http.ResponseWriter, *http.Request) error
+
+// route is a row of the table of routes.
+type route struct {
+	method, path string
+	needs        permission
+	handle       handler
+
+	// The other fields describe the route in the OpenAPI document.
+	summary, notes string
+	query          any // a struct of the parameters
+	body           any // a struct or a content; nil for none
+	reply          any // a document or a content; nil for 204
+	events         any // the data of each event, if the route can stream
+}
+
+// content is the media type of a body that is not JSON.
+type content string
+
+// name returns the method and path, such as "GET /healthz".
+func (r route) name() string { return r.method + " " + r.path }
+
+func (r route) withNotes(notes string) route { r.notes = notes; return r }
+func (r route) withQuery(query any) route    { r.query = query; return r }
+func (r route) withBody(body any) route      { r.body = body; return r }
+func (r route) withReply(reply any) route    { r.reply = reply; return r }
+func (r route) withEvents(events any) route  { r.events = events; return r }
+
+// raw returns a route whose handler reads the request and writes the reply itself, as for streams,
+// blobs, browser logins and webhook calls.
+func raw(method, path string, needs permission, h handler, summary string) route {
+	return route{method: method, path: path, needs: needs, handle: h, summary: summary}
+}
+
+// get returns a GET route whose handler returns the reply.
+func get[Reply any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request) (Reply, error), summary string) route {
+	return raw(http.MethodGet, path, needs, func(s *Server, w http.ResponseWriter, r *http.Request) error {
+		reply, err := h(s, w, r)
+		if err == nil {
+			writeJSON(w, http.StatusOK, reply)
+		}
+		return err
+	}, summary).withReply(zero[Reply]())
+}
+
+// call returns a POST route with a JSON body and reply. The handler is called only if the body is
+// valid according to the tags of Req; see [fields.Object.Decode].
+func call[Req, Reply any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *Req) (Reply, error), summary string) route {
+	return callUnchecked(path, needs, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) (reply Reply, err error) {
+		if err := b.Err(); err != nil {
+			return reply, err
+		}
+		return h(s, w, r, req)
+	}, summary)
+}
+
+// action is like call for a route that replies 204.
+func action[Req any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *Req) error, summary string) route {
+	return actionUnchecked(path, needs, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
+		if err := b.Err(); err != nil {
+			return err
+		}
+		return h(s, w, r, req)
+	}, summary)
+}
+
+// callUnchecked is like call for a handler that validates more than tags can express. It is also
+// called for an invalid body, adds its own findings to b, and must return b.Err() before it acts. One
+// refusal then names all invalid fields.
+func callUnchecked[Req, Reply any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) (Reply, error), summary string) route {
+	return post(path, needs, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
+		reply, err := h(s, w, r, b, req)
+		if err == nil {
+			writeJSON(w, http.StatusOK, reply)
+		}
+		return err
+	}, summary).withReply(zero[Reply]())
+}
+
+// actionUnchecked is like callUnchecked for a route that replies 204.
+func actionUnchecked[Req any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) error, summary string) route {
+	return post(path, needs, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
+		err := h(s, w, r, b, req)
+		if err == nil {
+			w.WriteHeader(http.StatusNoContent)
+		}
+		return err
+	}, summary)
+}
+
+// post returns a route that decodes the body for a handler, which writes the reply.
+func post[Req any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) error, summary string) route {
+	return raw(http.MethodPost, path, needs, func(s *Server, w http.ResponseWriter, r *http.Request) error {
+		b, err := readBody(w, r)
+		if err != nil {
+			return err
+		}
+		var req Req
+		b.Decode(&req)
+		return h(s, w, r, b, &req)
+	}, summary).withBody(zero[Req]())
+}
+
+// zero returns the zero value of T, or of the type that T points to.
+func zero[T any]() any {
+	t := reflect.TypeFor[T]()
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return reflect.Zero(t).Interface()
+}

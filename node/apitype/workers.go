@@ -1,0 +1,25 @@
+package apitype
+
+import "encoding/json"
+
+// WorkerDiedRequest is the body of POST /api/worker_died.
+type WorkerDiedRequest struct {
+	SessionID string `json:"sessionId" check:"text,200"`
+}
+
+// HoldBlobsRequest is the body of POST /api/hold_blobs.
+type HoldBlobsRequest struct {
+	Keys []string `json:"keys"` // at most 10,000
+}
+
+// PostLogsRequest is the body of POST /logs.
+type PostLogsRequest struct {
+	Messages []json.RawMessage `json:"messages" check:"deferred"`
+	Batch    string            `json:"batch,omitempty"` // a batch that comes again with the same id is kept once
+}
+
+// PostMetricsRequest is the body of POST /metrics.
+type PostMetricsRequest struct {
+	Entries []json.RawMessage `json:"entries" check:"deferred"`
+	Batch   string            `json:"batch,omitempty"` // a batch that comes again with the same id is kept once
+}
