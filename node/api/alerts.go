@@ -14,11 +14,11 @@ import (
 )
 
 // alerts lists those of a workspace, and those of all workspaces if the caller sees them.
-func (s *Server) alerts(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) alerts(w http.ResponseWriter, r *http.Request) ([]apitype.Alert, error) {
 	id := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, id)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	docs := []apitype.Alert{}
 	for a := range reading.View.Alerts() {
@@ -28,8 +28,7 @@ func (s *Server) alerts(w http.ResponseWriter, r *http.Request) error {
 		docs = append(docs, apitype.Alert{WorkspaceID: apitype.OrNil(a.Workspace), Name: a.Name, Workflow: apitype.OrNil(a.Workflow), On: a.On, After: timeOrNil(a.After),
 			To: s.shownAddress(a), CreatedAt: a.CreatedAt, SentAt: timeOrNil(a.SentAt), Trouble: apitype.OrNil(a.Trouble)})
 	}
-	writeJSON(w, http.StatusOK, docs)
-	return nil
+	return docs, nil
 }
 
 func (s *Server) shownAddress(a *state.Alert) string {

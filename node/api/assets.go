@@ -58,25 +58,24 @@ func assetsOf(v *state.View, e state.ExecutionID) map[string]apitype.AssetSummar
 }
 
 // asset shows one.
-func (s *Server) asset(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) asset(w http.ResponseWriter, r *http.Request) (*apitype.Asset, error) {
 	sees, err := s.scope(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	reading, err := s.read(w, r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	a, err := sees.asset(reading.View, r.PathValue("asset"))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	doc, err := s.assetFiles(r.Context(), a.BlobKey)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }
 
 func (s *Server) assetFiles(ctx context.Context, key string) (doc apitype.Asset, err error) {

@@ -144,20 +144,11 @@ func (n *note) answered(a scheduler.Answer) {
 const maxAudit = 10_000
 
 // auditLog gives what the nodes have noted, the oldest first.
-func (s *Server) auditLog(w http.ResponseWriter, r *http.Request) error {
-	since, err := number(r, "since", 0, 0, 1<<53)
-	if err != nil {
-		return err
-	}
-	limit, err := number(r, "limit", 1000, 1, maxAudit)
-	if err != nil {
-		return err
-	}
-	entries, missing := s.Nodes.AuditLog(r.Context(), audit.Query{Since: since, Who: r.URL.Query().Get("who"), Limit: int(limit)})
+func (s *Server) auditLog(w http.ResponseWriter, r *http.Request, params *apitype.AuditQuery) (*apitype.Audit, error) {
+	entries, missing := s.Nodes.AuditLog(r.Context(), audit.Query{Since: params.Since, Who: params.Who, Limit: int(params.Limit)})
 	doc := apitype.Audit{Entries: []apitype.AuditEntry{}, Missing: append([]string{}, missing...)}
 	for _, e := range entries {
 		doc.Entries = append(doc.Entries, apitype.AuditEntry(e))
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }

@@ -10,32 +10,26 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
-	"github.com/coflux-mesh/coflux/scheduler/holidays"
 )
 
 // weekdays are the names of the days of the week, by their numbers.
 var weekdays = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 
 // calendars lists the calendars of the mesh by name.
-func (s *Server) calendars(w http.ResponseWriter, r *http.Request) error {
-	year, err := number(r, "year", 0, holidays.FirstYear, 2200)
-	if err != nil {
-		return err
-	}
+func (s *Server) calendars(w http.ResponseWriter, r *http.Request, params *apitype.CalendarsQuery) (map[string]apitype.Calendar, error) {
 	reading, err := s.read(w, r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	from := time.UnixMilli(reading.View.Time()).UTC()
-	if year != 0 {
-		from = time.Date(int(year), time.January, 1, 0, 0, 0, 0, time.UTC)
+	if params.Year != 0 {
+		from = time.Date(int(params.Year), time.January, 1, 0, 0, 0, 0, time.UTC)
 	}
 	doc := map[string]apitype.Calendar{}
 	for c := range reading.View.Calendars() {
 		doc[c.Name] = newCalendarDoc(c, from)
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return doc, nil
 }
 
 // newCalendarDoc describes a calendar with the days of the year that begins at from.

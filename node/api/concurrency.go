@@ -13,14 +13,13 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-func (s *Server) concurrency(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) concurrency(w http.ResponseWriter, r *http.Request) (map[string]*apitype.Limit, error) {
 	id := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, id)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, newLimitsDoc(reading.View, id))
-	return nil
+	return newLimitsDoc(reading.View, id), nil
 }
 
 // maxWaitingShown is how many waiting executions are counted.

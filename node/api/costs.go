@@ -9,6 +9,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/telemetry/costs"
 )
@@ -17,12 +18,8 @@ import (
 const costsSpan = 30 * 24 * time.Hour
 
 // costs answers with what runs have used.
-func (s *Server) costs(w http.ResponseWriter, r *http.Request) error {
-	doc, err := s.addUp(w, r, 100)
-	if err == nil {
-		writeJSON(w, http.StatusOK, doc)
-	}
-	return err
+func (s *Server) costs(w http.ResponseWriter, r *http.Request) (apitype.Costs, error) {
+	return s.addUp(w, r, 100)
 }
 
 // costsFile answers with the same for a spreadsheet.
@@ -43,7 +40,7 @@ func (s *Server) addUp(w http.ResponseWriter, r *http.Request, rows int64) (doc 
 	if err != nil {
 		return doc, err
 	}
-	if rows, err = number(r, "limit", rows, 1, math.MaxInt32); err != nil {
+	if rows, err = fields.IntParam(r.URL.Query(), "limit", rows, 1, math.MaxInt32); err != nil {
 		return doc, err
 	}
 	sum, err := costs.NewSum(cmp.Or(r.URL.Query().Get("by"), "workflow"))

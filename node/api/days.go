@@ -30,22 +30,22 @@ func dayBefore(now time.Time, back int) time.Time {
 }
 
 // days counts the runs of whole days, as the calendar of a time zone has them.
-func (s *Server) days(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) {
 	filter, err := parseRunFilter(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	count, err := number(r, "days", 30, 1, mostDays)
+	count, err := fields.IntParam(r.URL.Query(), "days", 30, 1, mostDays)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	zone, err := timezones.Load(cmp.Or(r.URL.Query().Get("timezone"), "UTC"))
 	if err != nil || zone == time.Local {
-		return invalid("timezone", "invalid", fields.Quote(r.URL.Query().Get("timezone"))+" is no time zone: give a name such as Europe/Berlin")
+		return nil, invalid("timezone", "invalid", fields.Quote(r.URL.Query().Get("timezone"))+" is no time zone: give a name such as Europe/Berlin")
 	}
 	reading, err := s.readWorkspace(w, r, filter.workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	now := time.UnixMilli(max(time.Now().UnixMilli(), reading.View.Time())).In(zone)
 	doc := daysDoc{Workflows: map[string][]map[string]int{}}
@@ -76,10 +76,9 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) error {
 	}
 	for run, err := range s.Archive.Each(r.Context(), reading.View, archive.Query{Workspace: filter.workspace, Module: filter.module, Target: filter.target, Since: filter.since}) {
 		if err != nil {
-			return err
+			return nil, err
 		}
 		add(run.Module+"/"+run.Target, statusOf(run.Outcome), run.CreatedAt)
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }

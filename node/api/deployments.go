@@ -29,19 +29,18 @@ type Modules interface {
 	Changed(ctx context.Context, v *state.View, workspace, module string) (now bool, why string)
 }
 
-func (s *Server) deployments(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) deployments(w http.ResponseWriter, r *http.Request) (map[string]apitype.Deployment, error) {
 	workspace := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	doc := map[string]apitype.Deployment{}
 	uses := reading.View.CodeInUse(workspace)
 	for d := range reading.View.Deployments(workspace) {
 		doc[d.Name] = newDeploymentDoc(reading.View, d, uses, s.Modules.CodeHosts(reading.View.Workspace(workspace), d.Current().Code))
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return doc, nil
 }
 
 func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, hosts []apitype.DeploymentHost) apitype.Deployment {

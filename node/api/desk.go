@@ -18,14 +18,14 @@ import (
 )
 
 // desk lists what the caller may start, and the runs that it has started here.
-func (s *Server) desk(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, error) {
 	sees, err := s.scope(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	reading, err := s.read(w, r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	v := reading.View
 	doc := apitype.Desk{Workflows: []apitype.DeskWorkflow{}, Runs: []apitype.DeskRun{}}
@@ -46,7 +46,7 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) error {
 		}
 		with, err := s.Archive.Beside(r.Context(), v, row.Run)
 		if err != nil && r.Context().Err() != nil {
-			return err
+			return nil, err
 		}
 		if err != nil {
 			with = v
@@ -57,8 +57,7 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) error {
 		}
 		doc.Runs = append(doc.Runs, run)
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }
 
 // forgotten tells whether a run is too old for the desk. Its row stays until somebody starts another one.

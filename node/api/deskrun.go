@@ -12,6 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -54,7 +55,7 @@ func explains(e *state.Error, module string) bool {
 // deskRunOf makes the document of the caller's run that a request names. Warnings cost a
 // search of the log, so they are optional.
 func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request, withWarnings bool) (doc apitype.DeskResult, err error) {
-	id, err := query(r, "runId")
+	id, err := fields.RequiredParam(r.URL.Query(), "runId")
 	if err != nil {
 		return doc, err
 	}
@@ -124,13 +125,12 @@ func (s *Server) deskValue(ctx context.Context, v *state.View, in *state.Value) 
 	return doc, nil
 }
 
-func (s *Server) deskRun(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) deskRun(w http.ResponseWriter, r *http.Request) (*apitype.DeskResult, error) {
 	doc, err := s.deskRunOf(w, r, true)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }
 
 // deskFile sends a blob that the document of one of the caller's runs names.

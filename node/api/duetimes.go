@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -29,21 +30,14 @@ type dueTimes struct {
 }
 
 // dueTimes gives the due times of all schedules in the next hours.
-func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request) error {
-	workspace, err := query(r, "workspaceId")
-	if err != nil {
-		return err
-	}
-	hours, err := number(r, "hours", 24, 1, mostDueHours)
-	if err != nil {
-		return err
-	}
+func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request, params *apitype.DueTimesQuery) (*aheadDoc, error) {
+	workspace := params.WorkspaceID
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	now := reading.View.Time()
-	doc := aheadDoc{From: now, Until: now + hours*hour, Schedules: map[string]dueTimes{}, Runs: map[string]dueTimes{}}
+	doc := aheadDoc{From: now, Until: now + params.Hours*hour, Schedules: map[string]dueTimes{}, Runs: map[string]dueTimes{}}
 	for row := range reading.View.Schedules(workspace) {
 		if due := dueUntil(reading.View, row, doc.Until); len(due.Times) > 0 {
 			doc.Schedules[row.Name] = due
@@ -55,8 +49,7 @@ func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request) error {
 			doc.Runs[name] = doc.Runs[name].with(e.ExecuteAfter)
 		}
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }
 
 // with adds a time, and keeps the earliest ones.

@@ -8,9 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) error {
-	writeJSON(w, http.StatusOK, map[string]string{"status": "ok"})
-	return nil
+func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) (*apitype.Health, error) {
+	return &apitype.Health{Status: "ok"}, nil
 }
 
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
@@ -31,14 +30,13 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
 }
 
 // discover says what this node is. version is that of the interface, as clients derive api_version from it.
-func (s *Server) discover(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) discover(w http.ResponseWriter, r *http.Request) (*apitype.Discovery, error) {
 	sees, err := s.scope(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, apitype.Discovery{Version: fullVersion, APIVersion: APIVersion, Node: s.Version,
-		Who: sees.by.String(), Role: sees.by.Role, Access: map[string][]string{"workspaces": sees.by.Workspaces}})
-	return nil
+	return &apitype.Discovery{Version: fullVersion, APIVersion: APIVersion, Node: s.Version,
+		Who: sees.by.String(), Role: sees.by.Role, Access: map[string][]string{"workspaces": sees.by.Workspaces}}, nil
 }
 
 // authority gives clients that know only its fingerprint what they need to check certificates by.

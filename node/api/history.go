@@ -11,17 +11,16 @@ import (
 )
 
 // history shows what is archived of the project's runs.
-func (s *Server) history(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) history(w http.ResponseWriter, r *http.Request) (*apitype.History, error) {
 	sees, err := s.scope(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	reading, err := s.read(w, r)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, newHistoryDoc(reading.View, sees))
-	return nil
+	return newHistoryDoc(reading.View, sees), nil
 }
 
 func newHistoryDoc(v *state.View, sees scope) *apitype.History {

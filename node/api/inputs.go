@@ -60,18 +60,17 @@ type inputDoc struct {
 }
 
 // inputs lists what people are asked in a workspace: the open inputs that an execution waits for.
-func (s *Server) inputs(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) inputs(w http.ResponseWriter, r *http.Request) (map[string]apitype.InputSummary, error) {
 	workspace := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	doc, left := newInputsDoc(reading.View, workspace, maxInputs)
 	if left > 0 {
 		w.Header().Set("Coflux-Left-Off", decimal(left))
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return doc, nil
 }
 
 func newInputsDoc(v *state.View, workspace string, limit int) (doc map[string]apitype.InputSummary, left int) {

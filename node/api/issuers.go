@@ -163,10 +163,10 @@ func recognise(i *state.Issuer, claims openid.Claims) (scheduler.Principal, erro
 	return by, err
 }
 
-func (s *Server) issuers(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) issuers(w http.ResponseWriter, r *http.Request) ([]apitype.Issuer, error) {
 	reading, err := s.read(w, r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	doc := []apitype.Issuer{}
 	for i := range reading.View.Issuers() {
@@ -177,8 +177,7 @@ func (s *Server) issuers(w http.ResponseWriter, r *http.Request) error {
 		doc = append(doc, entry)
 	}
 	slices.SortFunc(doc, func(a, b apitype.Issuer) int { return strings.Compare(a.URL, b.URL) })
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return doc, nil
 }
 
 // addIssuer asks the provider for its keys, unless they are given, so that a wrong address is noticed at once.

@@ -106,12 +106,12 @@ func logQuery(r *http.Request) (q journal.Query, err error) {
 	q.Workspaces = listOf(values.Get("workspaces"))
 	q.After = journal.Cursor(values.Get("after"))
 	q.Grep = values.Get("grep")
-	level, err := number(r, "level", 0, 0, 5)
+	level, err := fields.IntParam(r.URL.Query(), "level", 0, 0, 5)
 	if err != nil {
 		return q, err
 	}
 	q.Level = int(level)
-	if q.From, err = number(r, "from", 0, 0, 1<<53); err != nil {
+	if q.From, err = fields.IntParam(r.URL.Query(), "from", 0, 0, 1<<53); err != nil {
 		return q, err
 	}
 	return q, backQuery(r, &q)
@@ -119,14 +119,14 @@ func logQuery(r *http.Request) (q journal.Query, err error) {
 
 // backQuery reads the parameters of a request that begins at the end.
 func backQuery(r *http.Request, q *journal.Query) error {
-	last, err := number(r, "last", 0, 1, journal.MaxPage)
+	last, err := fields.IntParam(r.URL.Query(), "last", 0, 1, journal.MaxPage)
 	if err != nil {
 		return err
 	}
-	if q.Until, err = number(r, "until", 0, 0, 1<<53); err != nil {
+	if q.Until, err = fields.IntParam(r.URL.Query(), "until", 0, 0, 1<<53); err != nil {
 		return err
 	}
-	patience, err := number(r, "patience", 0, 1, searchTime.Milliseconds())
+	patience, err := fields.IntParam(r.URL.Query(), "patience", 0, 1, searchTime.Milliseconds())
 	if err != nil {
 		return err
 	}

@@ -30,22 +30,21 @@ func (s *Server) manifests(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func (s *Server) workflow(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) workflow(w http.ResponseWriter, r *http.Request) (*apitype.Workflow, error) {
 	workspace, module, target := r.PathValue("workspace"), r.PathValue("module"), r.PathValue("target")
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	archived, err := s.Archive.List(r.Context(), reading.View, archive.Query{Workspace: workspace, Module: module, Target: target, Limit: maxWorkflowRuns})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	doc := newWorkflowDoc(reading.View, workspace, module, target, archived)
 	if doc.Configuration == nil && len(doc.Runs) == 0 {
-		return s.noWorkflow(reading.View, workspace, module, target)
+		return nil, s.noWorkflow(reading.View, workspace, module, target)
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }
 
 func newWorkflowDoc(v *state.View, workspace, module, target string, archived []archive.Run) apitype.Workflow {

@@ -62,7 +62,7 @@ func metricQuery(r *http.Request) (q journal.Query, err error) {
 	}
 	q.Workspaces, q.Keys = listOf(values.Get("workspaces")), listOf(values.Get("keys"))
 	q.After = journal.Cursor(values.Get("after"))
-	q.From, err = number(r, "from", 0, 0, 1<<53)
+	q.From, err = fields.IntParam(r.URL.Query(), "from", 0, 0, 1<<53)
 	return q, err
 }
 

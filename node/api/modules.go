@@ -16,14 +16,13 @@ type moduleWorkflowDoc struct {
 	ActiveRuns []string `json:"activeRuns"`
 }
 
-func (s *Server) modules(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) modules(w http.ResponseWriter, r *http.Request) (map[string]moduleDoc, error) {
 	workspace := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, newModulesDoc(reading.View, workspace))
-	return nil
+	return newModulesDoc(reading.View, workspace), nil
 }
 
 func newModulesDoc(v *state.View, workspace string) map[string]moduleDoc {

@@ -26,10 +26,10 @@ type Nodes interface {
 
 // nodes answers from what this node knows, without a quorum. Everybody sees the machines, but what a node says of its workspace is only for
 // those who may see that workspace.
-func (s *Server) nodes(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) nodes(w http.ResponseWriter, r *http.Request) (*apitype.Nodes, error) {
 	sees, err := s.scope(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
@@ -53,24 +53,19 @@ func (s *Server) nodes(w http.ResponseWriter, r *http.Request) error {
 			delete(doc.Drains, name)
 		}
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }
 
-func (s *Server) trace(w http.ResponseWriter, r *http.Request) error {
-	execution, err := query(r, "execution")
-	if err != nil {
-		return err
-	}
+func (s *Server) trace(w http.ResponseWriter, r *http.Request, params *apitype.TraceQuery) (*apitype.Trace, error) {
+	execution := params.Execution
 	if id, ok := state.ParseExecutionID(execution); ok {
 		hidden, err := s.hidden(r, id.Run)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if hidden {
-			return notFound("execution", execution)
+			return nil, notFound("execution", execution)
 		}
 	}
-	writeJSON(w, http.StatusOK, map[string][]apitype.TraceEvent{"events": apitype.OrEmpty(s.Trace(execution))})
-	return nil
+	return &apitype.Trace{Events: apitype.OrEmpty(s.Trace(execution))}, nil
 }

@@ -10,15 +10,15 @@ import (
 )
 
 // stepObservations answers with what a step of a durable run would replay.
-func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) (*apitype.StepObservations, error) {
 	v, run, err := s.seenRun(w, r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	number, _ := strconv.Atoi(r.PathValue("step")) // there is no step 0
 	latest := run.latest(v, number)
 	if latest == nil {
-		return notFound("step", r.PathValue("step"))
+		return nil, notFound("step", r.PathValue("step"))
 	}
 	h := scheduler.HistorySoFar(v, latest)
 	doc := apitype.StepObservations{Observations: []apitype.Observation{}, HandledFailure: h.Forgotten, Strict: h.Strict}
@@ -32,6 +32,5 @@ func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) error 
 		}
 		doc.Observations = append(doc.Observations, shown)
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }

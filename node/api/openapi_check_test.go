@@ -126,7 +126,7 @@ func TestFieldsAreDescribed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	read := regexp.MustCompile(`\b(?:b\.(?:RequiredString|String|Field|Has|Millis)\(|query\(r, |number\(r, |(?:values|Query\(\))\.Get\()"(\w+)"`)
+	read := regexp.MustCompile(`\b(?:b\.(?:RequiredString|String|Field|Has|Millis)\(|Param\(r\.URL\.Query\(\), |(?:values|Query\(\))\.Get\()"(\w+)"`)
 	found := 0
 	for _, file := range files {
 		text, err := os.ReadFile(file)

@@ -12,22 +12,17 @@ import (
 // maxQueue is how many executions the queue document shows; the header Coflux-Left-Off says how many more there are.
 const maxQueue = 10_000
 
-func (s *Server) queue(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) queue(w http.ResponseWriter, r *http.Request, params *apitype.QueueQuery) (map[string]apitype.Queued, error) {
 	workspace := r.PathValue("workspace")
-	limit, err := number(r, "limit", maxQueue, 1, maxQueue)
-	if err != nil {
-		return err
-	}
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	doc, left := newQueueDoc(reading.View, workspace, int(limit))
+	doc, left := newQueueDoc(reading.View, workspace, int(params.Limit))
 	if left > 0 {
 		w.Header().Set("Coflux-Left-Off", decimal(left))
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return doc, nil
 }
 
 func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]apitype.Queued, left int) {

@@ -30,23 +30,9 @@ type streamEnd struct {
 
 // readStream answers as soon as there are items from a number on, or the stream has ended. The client counts as a reader, so that a task that
 // waits for its readers goes on.
-func (s *Server) readStream(w http.ResponseWriter, r *http.Request) error {
-	workspace, err := query(r, "workspaceId")
-	if err != nil {
-		return err
-	}
-	name, err := query(r, "streamId")
-	if err != nil {
-		return err
-	}
-	page := streamPage{Items: []streamItem{}}
-	if page.Next, err = number(r, "from", 0, 0, 1<<53); err != nil {
-		return err
-	}
-	timeout, err := number(r, "timeoutMs", 30_000, 0, maxAwait)
-	if err != nil {
-		return err
-	}
+func (s *Server) readStream(w http.ResponseWriter, r *http.Request, params *apitype.ReadStreamQuery) (*streamPage, error) {
+	name := params.StreamID
+	page := streamPage{Items: []streamItem{}, Next: params.From}
 	id, _ := state.ParseStreamID(name)
 	var over func() // set once the client counts as a reader, which it does only if it may see the stream
 	defer func() {
@@ -54,13 +40,13 @@ func (s *Server) readStream(w http.ResponseWriter, r *http.Request) error {
 			over()
 		}
 	}()
-	_, err = s.await(w, r, workspace, []string{id.Run}, timeout, func(ctx context.Context, v *state.View) (bool, error) {
+	_, err := s.await(w, r, params.WorkspaceID, []string{id.Run}, params.TimeoutMs, func(ctx context.Context, v *state.View) (bool, error) {
 		v, err := s.Archive.WithRun(ctx, v, id.Run)
 		if err != nil {
 			return false, err
 		}
 		stream := v.Stream(id)
-		if _, ok := seeRun(v, workspace, id.Run); !ok || stream == nil {
+		if _, ok := seeRun(v, params.WorkspaceID, id.Run); !ok || stream == nil {
 			return false, notFound("stream", name)
 		}
 		if over == nil {
@@ -77,11 +63,9 @@ func (s *Server) readStream(w http.ResponseWriter, r *http.Request) error {
 		return len(page.Items) > 0 || page.Ended != nil, nil
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
-
-	writeJSON(w, http.StatusOK, page)
-	return nil
+	return &page, nil
 }
 
 // read takes the next items.

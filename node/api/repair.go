@@ -96,15 +96,15 @@ func newRepairDoc(r *state.Repair) *apitype.Repair {
 const mostValues = 1000
 
 // stepValues gives what a step needs to run on another machine.
-func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) (*apitype.StepValues, error) {
 	v, run, err := s.seenRun(w, r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	number, _ := strconv.Atoi(r.PathValue("step")) // there is no step 0
 	step := v.Step(state.StepID{Run: run.ID, Number: number})
 	if step == nil {
-		return notFound("step", r.PathValue("step"))
+		return nil, notFound("step", r.PathValue("step"))
 	}
 	var latest *state.Execution
 	for e := range v.Attempts(step.ID()) {
@@ -113,7 +113,7 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if latest == nil {
-		return notFound("step", r.PathValue("step"))
+		return nil, notFound("step", r.PathValue("step"))
 	}
 	g := gatherer{v: v, run: run, doc: apitype.StepValues{Module: step.Module, Target: step.Target, Outside: latest.Tier == state.TierRoot || step.Edited, Items: step.Items,
 		ScheduledAt: run.ScheduledAt, Zone: run.Zone, Calls: []apitype.FinishedCall{}, Batches: []apitype.FinishedCall{}, Results: map[string]apitype.ExactValue{}}}
@@ -132,8 +132,7 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) error {
 		id, _ := state.ParseStepID(child.StepID)
 		g.call(id)
 	}
-	writeJSON(w, http.StatusOK, g.doc)
-	return nil
+	return &g.doc, nil
 }
 
 // call adds a step to the document if it has succeeded. Batches do not count towards mostValues:

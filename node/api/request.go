@@ -36,29 +36,6 @@ func readBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
 	return b, err
 }
 
-// number reads a whole number from the query.
-func number(r *http.Request, name string, fallback, least, most int64) (int64, error) {
-	text := r.URL.Query().Get(name)
-	if text == "" {
-		return fallback, nil
-	}
-	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n < least || n > most {
-		return 0, invalid(name, "invalid", "parameter "+name+" takes a whole number of "+
-			strconv.FormatInt(least, 10)+" to "+strconv.FormatInt(most, 10))
-	}
-	return n, nil
-}
-
-// query gives a parameter that must be there.
-func query(r *http.Request, name string) (string, error) {
-	v := r.URL.Query().Get(name)
-	if v == "" {
-		return "", invalid(name, "required", "parameter "+name+" is missing")
-	}
-	return v, nil
-}
-
 // decideFor submits a request in the name of the client, waits for the decision, and notes its index in the headers of the reply.
 func (s *Server) decideFor(w http.ResponseWriter, r *http.Request, req scheduler.Request) (scheduler.Answer, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTime)

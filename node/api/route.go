@@ -53,6 +53,17 @@ func get[Reply any](path string, needs permission, h func(*Server, http.Response
 	}, summary).withReply(zero[Reply]())
 }
 
+// getQuery is like get for a route with parameters; see [fields.DecodeQuery].
+func getQuery[Query, Reply any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *Query) (Reply, error), summary string) route {
+	return get(path, needs, func(s *Server, w http.ResponseWriter, r *http.Request) (reply Reply, err error) {
+		var params Query
+		if err := fields.DecodeQuery(r.URL.Query(), &params); err != nil {
+			return reply, err
+		}
+		return h(s, w, r, &params)
+	}, summary).withQuery(zero[Query]())
+}
+
 // call returns a POST route with a JSON body and reply. The handler is called only if the body is
 // valid according to the tags of Req; see [fields.Object.Decode].
 func call[Req, Reply any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *Req) (Reply, error), summary string) route {

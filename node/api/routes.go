@@ -23,22 +23,22 @@ var sections = []section{
 		callUnchecked("/api/submit_workflow", permSubmit, (*Server).submitWorkflow,
 			"start a run").
 			withNotes("Options that are left out are those with which the workflow is registered; null turns one off."),
-		raw("GET", "/api/runs", permRead, (*Server).listRuns,
+		get("/api/runs", permRead, (*Server).listRuns,
 			"the runs of a workspace, the newest first, by state, workflow and time").
-			withQuery(apitype.RunsQuery{}).withReply(apitype.RunPage{}).
+			withQuery(apitype.RunsQuery{}).
 			withNotes("All parameters that select runs hold together."),
-		raw("GET", "/api/costs", permRead, (*Server).costs,
+		get("/api/costs", permRead, (*Server).costs,
 			"what runs have used, by workflow, task, person, label or node").
-			withQuery(apitype.CostsQuery{}).withReply(apitype.Costs{}),
+			withQuery(apitype.CostsQuery{}),
 		raw("GET", "/api/costs.csv", permRead, (*Server).costsFile,
 			"the same as a file for spreadsheets").
 			withQuery(apitype.CostsQuery{}).withReply(content("text/csv")),
-		raw("GET", "/api/usual", permRead, (*Server).usual,
+		get("/api/usual", permRead, (*Server).usual,
 			"how long the tasks of a workflow usually take").
-			withQuery(apitype.UsualQuery{}).withReply(usualDoc{}),
-		raw("GET", "/api/days", permRead, (*Server).days,
+			withQuery(apitype.UsualQuery{}),
+		get("/api/days", permRead, (*Server).days,
 			"how many runs of each workflow there were on each of the last days, by state").
-			withQuery(apitype.DaysQuery{}).withReply(daysDoc{}),
+			withQuery(apitype.DaysQuery{}),
 		raw("GET", "/topics/workspaces/{workspace}/runs/{run}", permRead, (*Server).run,
 			"a run with all its steps").
 			withQuery(apitype.ReadQuery{}).withReply(runDoc{}).withEvents(runEvent{}),
@@ -46,25 +46,22 @@ var sections = []section{
 			"how the steps of a run stand, in short").
 			withQuery(apitype.ReadQuery{}).withReply(stepsDoc{}).withEvents(stepsDoc{}).
 			withNotes("This is for lists and timelines of runs with thousands of steps."),
-		raw("GET", "/topics/workspaces/{workspace}/runs/{run}/steps/{step}", permRead, (*Server).step,
+		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}", permRead, (*Server).step,
 			"one step of a run, with all its attempts").
-			withQuery(apitype.ReadQuery{}).withReply(stepDoc{}),
-		raw("GET", "/topics/workspaces/{workspace}/runs/{run}/steps/{step}/observations", permRead, (*Server).stepObservations,
+			withQuery(apitype.ReadQuery{}),
+		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}/observations", permRead, (*Server).stepObservations,
 			"what a step of a durable run replays").
-			withQuery(apitype.ReadQuery{}).withReply(apitype.StepObservations{}),
-		raw("GET", "/topics/workspaces/{workspace}/runs/{run}/steps/{step}/values", permRead, (*Server).stepValues,
+			withQuery(apitype.ReadQuery{}),
+		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}/values", permRead, (*Server).stepValues,
 			"what a step needs to run on another machine").
-			withQuery(apitype.ReadQuery{}).withReply(apitype.StepValues{}),
-		raw("GET", "/api/await_run", permRead, (*Server).awaitRun,
-			"wait until a run is over").
-			withQuery(apitype.AwaitRunQuery{}).withReply(awaited{}),
-		raw("GET", "/api/read_stream", permRead, (*Server).readStream,
+			withQuery(apitype.ReadQuery{}),
+		getQuery("/api/await_run", permRead, (*Server).awaitRun,
+			"wait until a run is over"),
+		getQuery("/api/read_stream", permRead, (*Server).readStream,
 			"wait for the next items of a stream that a task writes").
-			withQuery(apitype.ReadStreamQuery{}).withReply(streamPage{}).
 			withNotes("Who asks counts as a reader of the stream. So a task that waits for its readers goes on."),
-		raw("GET", "/topics/workspaces/{workspace}/streams/{stream}", permRead, (*Server).showStream,
+		getQuery("/topics/workspaces/{workspace}/streams/{stream}", permRead, (*Server).showStream,
 			"how a stream stands, with its newest items").
-			withQuery(apitype.StreamQuery{}).withReply(streamDoc{}).
 			withNotes("This is for people who look at it: it has at most 100 items, and who asks does not count as a reader."),
 		callUnchecked("/api/await_runs", permRead, (*Server).awaitRuns,
 			"wait until one of several runs is over"),
@@ -75,41 +72,37 @@ var sections = []section{
 		callUnchecked("/api/repair_step", permSubmit, (*Server).repairStep,
 			"give a step other arguments or a result, and let its workflow go on").
 			withNotes("Arguments and results need the role operate. With neither, the run goes on with the current code. If steps that have succeeded would run again, the error is would_repeat."),
-		raw("GET", "/topics/workspaces/{workspace}/queue", permRead, (*Server).queue,
-			"the executions that wait or run, by id").
-			withQuery(apitype.QueueQuery{}).withReply(map[string]apitype.Queued{}),
-		raw("GET", "/api/why", permRead, (*Server).why,
-			"what a run or a step waits for, and what would free it").
-			withQuery(apitype.WhyQuery{}).withReply(apitype.Why{}),
-		raw("GET", "/api/trace", permRead, (*Server).trace,
-			"when an execution reached each of its stages on this node").
-			withQuery(apitype.TraceQuery{}).withReply(apitype.Trace{}),
+		getQuery("/topics/workspaces/{workspace}/queue", permRead, (*Server).queue,
+			"the executions that wait or run, by id"),
+		getQuery("/api/why", permRead, (*Server).why,
+			"what a run or a step waits for, and what would free it"),
+		getQuery("/api/trace", permRead, (*Server).trace,
+			"when an execution reached each of its stages on this node"),
 	}},
 	{"Workflows", []route{
 		raw("GET", "/topics/workspaces/{workspace}/manifests", permRead, (*Server).manifests,
 			"the registered workflows, by module and name").
 			withQuery(apitype.ReadQuery{}).withReply(map[string]map[string]apitype.Definition{}),
-		raw("GET", "/topics/workspaces/{workspace}/modules", permRead, (*Server).modules,
+		get("/topics/workspaces/{workspace}/modules", permRead, (*Server).modules,
 			"the registered workflows with their unfinished runs").
-			withQuery(apitype.ReadQuery{}).withReply(map[string]moduleDoc{}),
-		raw("GET", "/topics/workspaces/{workspace}/workflows", permRead, (*Server).workflows,
+			withQuery(apitype.ReadQuery{}),
+		get("/topics/workspaces/{workspace}/workflows", permRead, (*Server).workflows,
 			"the registered workflows, with how their latest runs went").
-			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.WorkflowSummary{}),
-		raw("GET", "/topics/workspaces/{workspace}/workflows/{module}/{target}", permRead, (*Server).workflow,
+			withQuery(apitype.ReadQuery{}),
+		get("/topics/workspaces/{workspace}/workflows/{module}/{target}", permRead, (*Server).workflow,
 			"a workflow with its newest runs").
-			withQuery(apitype.ReadQuery{}).withReply(apitype.Workflow{}),
-		raw("GET", "/api/search", permRead, (*Server).search,
-			"find modules, workflows and tasks by their names").
-			withQuery(apitype.SearchQuery{}).withReply(matchesDoc{}),
+			withQuery(apitype.ReadQuery{}),
+		getQuery("/api/search", permRead, (*Server).search,
+			"find modules, workflows and tasks by their names"),
 		actionUnchecked("/api/register_manifests", permSubmit, (*Server).registerManifests,
 			"register the workflows of modules, so that they can be submitted"),
 		action("/api/archive_module", permSubmit, (*Server).archiveModule,
 			"forget the workflows of a module"),
 	}},
 	{"Webhooks", []route{
-		raw("GET", "/topics/workspaces/{workspace}/webhooks", permRead, (*Server).webhooks,
+		get("/topics/workspaces/{workspace}/webhooks", permRead, (*Server).webhooks,
 			"the webhooks with their latest calls, without their secrets").
-			withQuery(apitype.ReadQuery{}).withReply([]apitype.Webhook{}),
+			withQuery(apitype.ReadQuery{}),
 		callUnchecked("/api/add_webhook", permOperate, (*Server).addWebhook,
 			"give a workflow an address at which a request starts it"),
 		actionUnchecked("/api/update_webhook", permOperate, (*Server).updateWebhook,
@@ -136,9 +129,9 @@ var sections = []section{
 			withNotes("Some senders test a URL this way before they save it. It works for a webhook with sender, signature or deliveryId. For others it gets 405, as does a request with a body, the header Authorization, or another query than the secret."),
 	}},
 	{"Deployments", []route{
-		raw("GET", "/topics/workspaces/{workspace}/deployments", permRead, (*Server).deployments,
+		get("/topics/workspaces/{workspace}/deployments", permRead, (*Server).deployments,
 			"the deployments of a workspace by name, with their versions and nodes").
-			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.Deployment{}),
+			withQuery(apitype.ReadQuery{}),
 		callUnchecked("/api/deploy", permWorker, (*Server).deploy,
 			"have all nodes of a workspace run a new version of some modules").
 			withNotes("The node that is asked imports the modules first, so this takes as long as that. Then the version is the current one, and the other nodes of the workspace import it, too. " +
@@ -151,9 +144,8 @@ var sections = []section{
 			withNotes("Its workflows are not registered any more. This is refused while unfinished executions need it."),
 	}},
 	{"Triggers", []route{
-		raw("GET", "/topics/workspaces/{workspace}/triggers", permRead, (*Server).triggers,
+		getQuery("/topics/workspaces/{workspace}/triggers", permRead, (*Server).triggers,
 			"the triggers by name: what they watch, and what they have found").
-			withQuery(apitype.TriggersQuery{}).withReply(map[string]apitype.Trigger{}).
 			withNotes("Only the leader knows the latest looks: a stale answer may be without them."),
 		action("/api/pause_trigger", permSubmit, (*Server).pauseTrigger,
 			"pause a trigger, so that it starts nothing"),
@@ -170,9 +162,8 @@ var sections = []section{
 			withNotes("The answer takes as long as the look."),
 	}},
 	{"Schedules", []route{
-		raw("GET", "/topics/workspaces/{workspace}/schedules", permRead, (*Server).schedules,
-			"the schedules by name, with their next and latest runs").
-			withQuery(apitype.SchedulesQuery{}).withReply(map[string]scheduleDoc{}),
+		getQuery("/topics/workspaces/{workspace}/schedules", permRead, (*Server).schedules,
+			"the schedules by name, with their next and latest runs"),
 		actionUnchecked("/api/create_schedule", permSubmit, (*Server).createSchedule,
 			"start a workflow again and again, at fixed times").
 			withNotes("The workflow must be registered. Either cron or every says when, or each makes it a backfill."),
@@ -189,25 +180,22 @@ var sections = []section{
 			withNotes("Its runs go on."),
 		call("/api/run_schedule", permSubmit, (*Server).runSchedule,
 			"start a run of a schedule at once"),
-		raw("GET", "/api/schedule_times", permRead, (*Server).scheduleTimes,
-			"the next due times of a schedule").
-			withQuery(apitype.ScheduleTimesQuery{}).withReply(apitype.ScheduleTimes{}),
-		raw("GET", "/topics/calendars", permRead, (*Server).calendars,
-			"the calendars by name, with their holidays").
-			withQuery(apitype.CalendarsQuery{}).withReply(map[string]apitype.Calendar{}),
+		getQuery("/api/schedule_times", permRead, (*Server).scheduleTimes,
+			"the next due times of a schedule"),
+		getQuery("/topics/calendars", permRead, (*Server).calendars,
+			"the calendars by name, with their holidays"),
 		actionUnchecked("/api/set_calendar", permOperates, (*Server).setCalendar,
 			"make or change a calendar, which says on which days schedules run").
 			withNotes("What is left out stays as it is. The next due times of its schedules move at once."),
 		action("/api/delete_calendar", permOperates, (*Server).deleteCalendar,
 			"delete a calendar that no schedule names"),
-		raw("GET", "/api/due_times", permRead, (*Server).dueTimes,
-			"when all schedules are due in the next hours").
-			withQuery(apitype.DueTimesQuery{}).withReply(aheadDoc{}),
+		getQuery("/api/due_times", permRead, (*Server).dueTimes,
+			"when all schedules are due in the next hours"),
 	}},
 	{"Questions", []route{
-		raw("GET", "/topics/workspaces/{workspace}/inputs", permRead, (*Server).inputs,
+		get("/topics/workspaces/{workspace}/inputs", permRead, (*Server).inputs,
 			"the open questions that a run waits for, by id").
-			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.InputSummary{}),
+			withQuery(apitype.ReadQuery{}),
 		get("/topics/inputs/{input}", permRead, (*Server).input,
 			"a question, and whether a run waits for the answer").
 			withQuery(apitype.ReadQuery{}),
@@ -232,9 +220,9 @@ var sections = []section{
 			withNotes("What Prometheus reads is about the whole mesh, so a token has to be for all workspaces."),
 	}},
 	{"Files and values", []route{
-		raw("GET", "/topics/asset/{asset}", permRead, (*Server).asset,
+		get("/topics/asset/{asset}", permRead, (*Server).asset,
 			"the files of an asset").
-			withQuery(apitype.ReadQuery{}).withReply(apitype.Asset{}),
+			withQuery(apitype.ReadQuery{}),
 		raw("GET", "/blobs/{key...}", permRead, (*Server).getBlob,
 			"the content of a blob").
 			withQuery(apitype.BlobQuery{}).withReply(content("application/octet-stream")),
@@ -250,15 +238,15 @@ var sections = []section{
 			withNotes("The reply is the JSON argument for a parameter that is annotated with File. A file has at most 5 GiB, and is kept for a day unless a run takes it."),
 	}},
 	{"The desk", []route{
-		raw("GET", "/api/desk", permDesk, (*Server).desk,
+		get("/api/desk", permDesk, (*Server).desk,
 			"what the caller may start at the desk, and has started there").
-			withQuery(apitype.ReadQuery{}).withReply(apitype.Desk{}).
+			withQuery(apitype.ReadQuery{}).
 			withNotes("The roles desk:GROUP and link:MODULE/NAME allow the requests of this chapter and upload_file, and no others. The role submit allows them for all workflows."),
 		callUnchecked("/api/desk/start", permDesk, (*Server).startAtDesk,
 			"start a run that belongs to the caller"),
-		raw("GET", "/api/desk/run", permDesk, (*Server).deskRun,
+		get("/api/desk/run", permDesk, (*Server).deskRun,
 			"how a run of the caller stands, with its arguments and its result").
-			withQuery(apitype.DeskRunRequest{}).withReply(apitype.DeskResult{}),
+			withQuery(apitype.DeskRunRequest{}),
 		raw("GET", "/api/desk/file", permDesk, (*Server).deskFile,
 			"a file in the arguments or the result of a run of the caller").
 			withQuery(apitype.DeskFileQuery{}).withReply(content("application/octet-stream")),
@@ -271,9 +259,9 @@ var sections = []section{
 			"have a browser remember a link to the desk"),
 	}},
 	{"Workspaces", []route{
-		raw("GET", "/topics/workspaces", permRead, (*Server).workspaces,
+		get("/topics/workspaces", permRead, (*Server).workspaces,
 			"the workspaces, by id").
-			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.Workspace{}),
+			withQuery(apitype.ReadQuery{}),
 		call("/api/create_workspace", permSubmit, (*Server).createWorkspace,
 			"create a workspace"),
 		actionUnchecked("/api/update_workspace", permOperate, (*Server).updateWorkspace,
@@ -284,26 +272,26 @@ var sections = []section{
 			"end a pause"),
 		action("/api/archive_workspace", permOperate, (*Server).archiveWorkspace,
 			"end a workspace for good"),
-		raw("GET", "/api/history", permRead, (*Server).history,
+		get("/api/history", permRead, (*Server).history,
 			"how many finished runs are archived, and how long they are kept").
-			withQuery(apitype.ReadQuery{}).withReply(apitype.History{}),
+			withQuery(apitype.ReadQuery{}),
 		callUnchecked("/api/set_history", permAdmin, (*Server).setHistory,
 			"change when finished runs are archived, and how long they are kept").
 			withNotes("At least one of the last four fields is needed."),
-		raw("GET", "/topics/workspaces/{workspace}/concurrency", permRead, (*Server).concurrency,
+		get("/topics/workspaces/{workspace}/concurrency", permRead, (*Server).concurrency,
 			"how many executions may run at once, by the names that they need").
-			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.Limit{}),
+			withQuery(apitype.ReadQuery{}),
 		action("/api/set_concurrency", permOperate, (*Server).setConcurrency,
 			"set how many executions that need a name may run at once").
 			withNotes("Either limit or rate is needed."),
 		actionUnchecked("/api/clear_concurrency", permOperate, (*Server).clearConcurrency,
 			"remove a limit that was set, so that the one in the code counts again"),
-		raw("GET", "/topics/workspaces/{workspace}/secrets", permRead, (*Server).secrets,
+		get("/topics/workspaces/{workspace}/secrets", permRead, (*Server).secrets,
 			"the secrets of a workspace by name, without their values").
-			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.Secret{}),
-		raw("GET", "/topics/workspaces/{workspace}/alerts", permRead, (*Server).alerts,
+			withQuery(apitype.ReadQuery{}),
+		get("/topics/workspaces/{workspace}/alerts", permRead, (*Server).alerts,
 			"who is told when something goes wrong").
-			withQuery(apitype.ReadQuery{}).withReply([]apitype.Alert{}),
+			withQuery(apitype.ReadQuery{}),
 		actionUnchecked("/api/create_alert", permAdmin, (*Server).createAlert,
 			"tell people when something goes wrong"),
 		call("/api/test_alert", permAdmin, (*Server).testAlert,
@@ -314,38 +302,36 @@ var sections = []section{
 			"set a secret of a workspace"),
 		actionUnchecked("/api/delete_secret", permOperate, (*Server).deleteSecret,
 			"forget a secret"),
-		raw("GET", "/topics/workspaces/{workspace}/sessions", permRead, (*Server).sessions,
+		get("/topics/workspaces/{workspace}/sessions", permRead, (*Server).sessions,
 			"the nodes and workers that run work of the workspace, by session").
-			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.Session{}),
+			withQuery(apitype.ReadQuery{}),
 	}},
 	{"Tokens", []route{
-		raw("GET", "/topics/tokens", permAdmin, (*Server).tokens,
+		get("/topics/tokens", permAdmin, (*Server).tokens,
 			"the tokens that are valid").
-			withQuery(apitype.ReadQuery{}).withReply(map[string]apitype.Token{}),
+			withQuery(apitype.ReadQuery{}),
 		callUnchecked("/api/create_token", permAdmin, (*Server).createToken,
 			"create a token for a person or a program"),
 		action("/api/revoke_token", permAdmin, (*Server).revokeToken,
 			"revoke a token"),
-		raw("GET", "/api/audit", permAdmins, (*Server).auditLog,
+		getQuery("/api/audit", permAdmins, (*Server).auditLog,
 			"who did what through which node").
-			withQuery(apitype.AuditQuery{}).withReply(apitype.Audit{}).
 			withNotes("Each node notes the changes that clients make through it, and the requests that it refuses because the client is not entitled to them."),
 		call("/api/login", permOpen, (*Server).login,
 			"have a browser remember a token").
 			withNotes("Sets a cookie with the token, which the browser sends from then on and no page can read."),
 		raw("POST", "/api/logout", permOpen, (*Server).logout,
 			"have it forget the token"),
-		raw("GET", "/topics/issuers", permAdmins, (*Server).issuers,
+		get("/topics/issuers", permAdmins, (*Server).issuers,
 			"the OpenID providers whose tokens are accepted").
-			withQuery(apitype.ReadQuery{}).withReply([]apitype.Issuer{}),
+			withQuery(apitype.ReadQuery{}),
 		action("/api/add_issuer", permAdmins, (*Server).addIssuer,
 			"accept the tokens of an OpenID provider").
 			withNotes("Either audiences or clientId is needed. The node asks the provider for its keys, unless they are given."),
 		action("/api/remove_issuer", permAdmins, (*Server).removeIssuer,
 			"end the access of all that a provider has vouched for"),
-		raw("GET", "/api/logins", permOpen, (*Server).logins,
-			"the providers with which people can log in on the page").
-			withReply([]providerDoc{}),
+		get("/api/logins", permOpen, (*Server).logins,
+			"the providers with which people can log in on the page"),
 		raw("GET", "/login/start", permOpen, (*Server).startLogin,
 			"send a browser to a provider, so that somebody logs in there").
 			withQuery(apitype.StartLoginQuery{}).withReply(content("text/html")).
@@ -356,9 +342,8 @@ var sections = []section{
 			withNotes("For browsers. Sets a cookie as a login with a token does, and goes on to the page."),
 	}},
 	{"Mesh", []route{
-		raw("GET", "/api/nodes", permRead, (*Server).nodes,
-			"the nodes of the mesh, as this node sees them").
-			withReply(apitype.Nodes{}),
+		get("/api/nodes", permRead, (*Server).nodes,
+			"the nodes of the mesh, as this node sees them"),
 		raw("POST", "/api/rotate_secret", permAdmins, (*Server).rotateSecret,
 			"give the mesh a new secret, so that nobody gets in with the old one").
 			withReply(apitype.Rotated{}),
@@ -383,12 +368,10 @@ var sections = []section{
 			"does nothing, and is here for scripts of Coflux 0.11"),
 	}},
 	{"Health", []route{
-		raw("GET", "/api/discover", permRead, (*Server).discover,
-			"the versions of the node, and what the caller may see").
-			withReply(apitype.Discovery{}),
-		raw("GET", "/healthz", permOpen, (*Server).healthz,
-			"whether the process lives: always 200").
-			withReply(apitype.Health{}),
+		get("/api/discover", permRead, (*Server).discover,
+			"the versions of the node, and what the caller may see"),
+		get("/healthz", permOpen, (*Server).healthz,
+			"whether the process lives: always 200"),
 		raw("GET", "/readyz", permOpen, (*Server).readyz,
 			"whether the node can answer: 200 once a leader is known and the node has caught up, otherwise 503").
 			withReply(apitype.Readiness{}),

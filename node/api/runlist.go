@@ -78,7 +78,7 @@ func (f *runFilter) live(v *state.View) func(yield func(*state.Run) bool) {
 
 // parseRunFilter reads the parameters that select runs.
 func parseRunFilter(r *http.Request) (f runFilter, err error) {
-	if f.workspace, err = query(r, "workspaceId"); err != nil {
+	if f.workspace, err = fields.RequiredParam(r.URL.Query(), "workspaceId"); err != nil {
 		return f, err
 	}
 	if text := r.URL.Query().Get("status"); text != "" {
@@ -105,10 +105,10 @@ func parseRunFilter(r *http.Request) (f runFilter, err error) {
 	if f.search, err = archive.ParseSearch(r.URL.Query().Get("search")); err != nil {
 		return f, invalid("search", "invalid", err.Error())
 	}
-	if f.since, err = number(r, "since", 0, 0, maxTime); err != nil {
+	if f.since, err = fields.IntParam(r.URL.Query(), "since", 0, 0, maxTime); err != nil {
 		return f, err
 	}
-	until, err := number(r, "until", 0, 0, maxTime)
+	until, err := fields.IntParam(r.URL.Query(), "until", 0, 0, maxTime)
 	if err != nil {
 		return f, err
 	}
@@ -122,27 +122,27 @@ func parseRunFilter(r *http.Request) (f runFilter, err error) {
 // maxTime is the last moment that a parameter takes, in the year 5138.
 const maxTime = 100_000_000_000_000
 
-func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) (*apitype.RunPage, error) {
 	filter, err := parseRunFilter(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	limit, err := number(r, "limit", 50, 1, maxRuns)
+	limit, err := fields.IntParam(r.URL.Query(), "limit", 50, 1, maxRuns)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	hours, err := number(r, "hours", 0, 0, maxHours)
+	hours, err := fields.IntParam(r.URL.Query(), "hours", 0, 0, maxHours)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	reading, err := s.readWorkspace(w, r, filter.workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var archived []archive.Run
 	if q, any := filter.query(int(limit) + 1); any {
 		if archived, err = s.Archive.List(r.Context(), reading.View, q); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	waiting := newWaiting(reading.View, filter.workspace)
@@ -150,11 +150,10 @@ func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) error {
 	page.Searched = r.URL.Query().Has("search")
 	if hours > 0 {
 		if page.Hours, err = s.countHours(r.Context(), reading.View, filter, int(hours), waiting); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	writeJSON(w, http.StatusOK, page)
-	return nil
+	return &page, nil
 }
 
 // newRunsPage lists the runs of a filter, newest first, together with the archived ones.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -88,35 +89,23 @@ const (
 )
 
 // awaitRun answers when the root of a run has its outcome, or when the time is up.
-func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request) error {
-	workspace, err := query(r, "workspaceId")
-	if err != nil {
-		return err
-	}
-	id, err := query(r, "runId")
-	if err != nil {
-		return err
-	}
-	timeout, err := number(r, "timeoutMs", 30_000, 0, maxAwait)
-	if err != nil {
-		return err
-	}
+func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apitype.AwaitRunQuery) (*awaited, error) {
+	id := params.RunID
 	var doc awaited
-	v, err := s.await(w, r, workspace, []string{id}, timeout, func(ctx context.Context, v *state.View) (bool, error) {
-		beside, result, err := s.outcome(ctx, v, workspace, id)
+	v, err := s.await(w, r, params.WorkspaceID, []string{id}, params.TimeoutMs, func(ctx context.Context, v *state.View) (bool, error) {
+		beside, result, err := s.outcome(ctx, v, params.WorkspaceID, id)
 		if result != nil {
 			doc = awaited{Done: true, Index: v.Index(), Result: newResultDoc(beside, result)}
 		}
 		return doc.Done, err
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if !doc.Done {
 		doc = awaited{Index: v.Index(), Reasons: newReasons(v).ofRun(id), Questions: questionsOf(v, id)}
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }
 
 // await waits for runs, as seen from a workspace, until found reports true or timeout milliseconds

@@ -78,15 +78,15 @@ func newEachDoc(s *state.Schedule) *eachDoc {
 }
 
 // schedules lists the schedules of a workspace by name, or the one that the parameter name names.
-func (s *Server) schedules(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apitype.SchedulesQuery) (map[string]scheduleDoc, error) {
 	workspace := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
-	doc, why, waiting, only := map[string]scheduleDoc{}, scheduler.NewWhy(reading.View), newWaiting(reading.View, workspace), r.URL.Query().Get("name")
+	doc, why, waiting, only := map[string]scheduleDoc{}, scheduler.NewWhy(reading.View), newWaiting(reading.View, workspace), params.Name
 	for row := range reading.View.Schedules(workspace) {
 		if !row.Removed && (only == "" || only == row.Name) {
 			one := newScheduleDoc(reading.View, row, why)
@@ -94,8 +94,7 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request) error {
 			doc[row.Name] = one
 		}
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return doc, nil
 }
 
 func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) scheduleDoc {
@@ -236,39 +235,25 @@ func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request, req *apityp
 const maxTimes = 1000
 
 // scheduleTimes gives the next due times of a schedule as texts in its time zone.
-func (s *Server) scheduleTimes(w http.ResponseWriter, r *http.Request) error {
-	workspace, err := query(r, "workspaceId")
+func (s *Server) scheduleTimes(w http.ResponseWriter, r *http.Request, params *apitype.ScheduleTimesQuery) (*apitype.ScheduleTimes, error) {
+	reading, err := s.readWorkspace(w, r, params.WorkspaceID)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	name, err := query(r, "name")
-	if err != nil {
-		return err
-	}
-	count, err := number(r, "count", 10, 1, maxTimes)
-	if err != nil {
-		return err
-	}
-	reading, err := s.readWorkspace(w, r, workspace)
-	if err != nil {
-		return err
-	}
-	row := reading.View.Schedule(workspace, name)
+	row := reading.View.Schedule(params.WorkspaceID, params.Name)
 	if row == nil || row.Removed {
-		return notFound("schedule", name)
+		return nil, notFound("schedule", params.Name)
 	}
 	if row.Plan.Each != nil {
-		writeJSON(w, http.StatusOK, map[string][]string{"times": {}})
-		return nil
+		return &apitype.ScheduleTimes{Times: []string{}}, nil
 	}
 	table, err := scheduler.NewTimetable(reading.View, row.Plan)
 	if err != nil {
-		return invalid("name", "invalid", asError(err).Message)
+		return nil, invalid("name", "invalid", asError(err).Message)
 	}
 	times := []string{}
-	for at := max(row.Due, table.Next(reading.View.Time())); at > 0 && table.Known(at) && len(times) < int(count); at = table.Next(at) {
+	for at := max(row.Due, table.Next(reading.View.Time())); at > 0 && table.Known(at) && len(times) < int(params.Count); at = table.Next(at) {
 		times = append(times, table.Text(at))
 	}
-	writeJSON(w, http.StatusOK, map[string][]string{"times": times})
-	return nil
+	return &apitype.ScheduleTimes{Times: times}, nil
 }

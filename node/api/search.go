@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
@@ -37,24 +38,15 @@ type (
 )
 
 // search finds modules and targets of a workspace by the beginnings of the parts of their names.
-func (s *Server) search(w http.ResponseWriter, r *http.Request) error {
-	workspace, err := query(r, "workspaceId")
+func (s *Server) search(w http.ResponseWriter, r *http.Request, params *apitype.SearchQuery) (*matchesDoc, error) {
+	if len(params.Query) > fields.MaxName {
+		return nil, invalid("query", "too_long", "a search has at most "+decimal(fields.MaxName)+" characters")
+	}
+	reading, err := s.readWorkspace(w, r, params.WorkspaceID)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	text, err := query(r, "query")
-	if err != nil {
-		return err
-	}
-	if len(text) > fields.MaxName {
-		return invalid("query", "too_long", "a search has at most "+decimal(fields.MaxName)+" characters")
-	}
-	reading, err := s.readWorkspace(w, r, workspace)
-	if err != nil {
-		return err
-	}
-	writeJSON(w, http.StatusOK, map[string]any{"matches": newMatches(reading.View, workspace, text)})
-	return nil
+	return &matchesDoc{newMatches(reading.View, params.WorkspaceID, params.Query)}, nil
 }
 
 // target is one that is registered or served.

@@ -28,14 +28,13 @@ const (
 	mostSecret = 32 << 10
 )
 
-func (s *Server) secrets(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) secrets(w http.ResponseWriter, r *http.Request) (map[string]apitype.Secret, error) {
 	id := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, id)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, newSecretsDoc(reading.View, id, s.Secrets.Opens))
-	return nil
+	return newSecretsDoc(reading.View, id, s.Secrets.Opens), nil
 }
 
 func newSecretsDoc(v *state.View, workspace string, opens func([]byte) bool) map[string]apitype.Secret {

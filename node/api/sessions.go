@@ -11,11 +11,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-func (s *Server) sessions(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) sessions(w http.ResponseWriter, r *http.Request) (map[string]apitype.Session, error) {
 	workspace := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
@@ -23,8 +23,7 @@ func (s *Server) sessions(w http.ResponseWriter, r *http.Request) error {
 	for _, n := range s.Nodes.List(ctx).Nodes {
 		alive[n.ID] = n.State == "alive"
 	}
-	writeJSON(w, http.StatusOK, newSessionsDoc(reading.View, workspace, alive))
-	return nil
+	return newSessionsDoc(reading.View, workspace, alive), nil
 }
 
 // newSessionsDoc lists the sessions that are not lost. One is connected as far as its node is

@@ -40,12 +40,12 @@ type providerDoc struct {
 }
 
 // logins lists them. The page asks before the login.
-func (s *Server) logins(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) logins(w http.ResponseWriter, r *http.Request) ([]providerDoc, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
 	reading, err := s.State.Read(ctx, true)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	doc := []providerDoc{}
 	for i := range reading.View.Issuers() {
@@ -53,8 +53,7 @@ func (s *Server) logins(w http.ResponseWriter, r *http.Request) error {
 			doc = append(doc, providerDoc{i.ID, at.Host})
 		}
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return doc, nil
 }
 
 // startLogin sends a browser to the page of a provider. What has to come back from there follows from a cookie, so any node can go on.

@@ -118,24 +118,23 @@ func (s *Server) steps(w http.ResponseWriter, r *http.Request) error {
 }
 
 // step answers with all that is known of one step.
-func (s *Server) step(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) step(w http.ResponseWriter, r *http.Request) (*stepDoc, error) {
 	v, run, err := s.seenRun(w, r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	number, _ := strconv.Atoi(r.PathValue("step")) // there is no step 0
 	id := state.StepID{Run: run.ID, Number: number}
 	step := v.Step(id)
 	if step == nil {
-		return notFound("step", r.PathValue("step"))
+		return nil, notFound("step", r.PathValue("step"))
 	}
 	doc := newStepDoc(v, run, step, newReasons(v))
 	if len(doc.Executions) == 0 {
-		return notFound("step", r.PathValue("step"))
+		return nil, notFound("step", r.PathValue("step"))
 	}
 	define(s.Metrics.Definitions(r.Context(), run.ID), map[string]*stepDoc{id.String(): doc})
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return doc, nil
 }
 
 // seenRun reads the run of a request's path, also an archived one.

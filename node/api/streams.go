@@ -37,32 +37,28 @@ type streamDoc struct {
 const shownItems = 100
 
 // showStream answers with the newest items of a stream. It is for people who watch: the task does not go on for them.
-func (s *Server) showStream(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apitype.StreamQuery) (*streamDoc, error) {
 	workspace, name := r.PathValue("workspace"), r.PathValue("stream")
-	before, err := number(r, "before", 1<<53, 0, 1<<53)
-	if err != nil {
-		return err
-	}
 	id, _ := state.ParseStreamID(name)
 	reading, err := s.readRuns(w, r, workspace, id.Run)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	v, err := s.Archive.WithRun(r.Context(), reading.View, id.Run)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	run, ok := seeRun(v, workspace, id.Run)
 	stream := v.Stream(id)
 	if !ok || stream == nil || !run.showsStream(stream) {
-		return notFound("stream", name)
+		return nil, notFound("stream", name)
 	}
 	doc := streamDoc{StreamFacts: newStreamFacts(v, stream), Writer: newExecRef(v, stream.Writer().String(), "", ""), Items: []*valueDoc{}}
 	if ending := scheduler.StreamEnding(v, stream); ending != nil && ending.Error != nil {
 		e := newErrorDoc(ending.Error)
 		doc.Error = &e
 	}
-	end := min(before, doc.Length)
+	end := min(params.Before, doc.Length)
 	doc.First = max(end-shownItems, 0)
 	for next := doc.First; next < end; {
 		items, err := s.Archive.Items(r.Context(), v, id, next)
@@ -70,15 +66,14 @@ func (s *Server) showStream(w http.ResponseWriter, r *http.Request) error {
 			err = fmt.Errorf("stream %s has no item %d, although it has %d of them", name, next, doc.Length)
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for i := range items[:min(int64(len(items)), end-next)] {
 			doc.Items = append(doc.Items, newValueDoc(v, &items[i]))
 		}
 		next += int64(len(items))
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }
 
 // checkpointsOf are the checkpoints that the next attempt of an execution's step would find, without those of the Python package itself.

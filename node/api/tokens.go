@@ -13,13 +13,12 @@ import (
 )
 
 // tokens lists those that give access, as far as the caller could create them.
-func (s *Server) tokens(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) tokens(w http.ResponseWriter, r *http.Request) (map[string]apitype.Token, error) {
 	reading, err := s.read(w, r)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, tokensDoc(reading.View, PrincipalOf(r.Context()), time.Now().UnixMilli()))
-	return nil
+	return tokensDoc(reading.View, PrincipalOf(r.Context()), time.Now().UnixMilli()), nil
 }
 
 func tokensDoc(v *state.View, by scheduler.Principal, now int64) map[string]apitype.Token {
@@ -47,9 +46,7 @@ func (s *Server) createToken(w http.ResponseWriter, r *http.Request, b *fields.O
 	if b.Has("role") {
 		q.Role = req.Role
 	}
-	if b.Has("workspaces") {
-		q.Workspaces = req.Workspaces
-	}
+	b.Field("workspaces", &q.Workspaces) // over those of the caller
 	if req.ExpiresAt < 0 || req.ExpiresAt > 1<<40 {
 		b.Invalid("expiresAt", "seconds since 1970, or 0 for never")
 	}

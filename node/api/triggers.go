@@ -25,18 +25,18 @@ type Looks interface {
 
 // triggers lists the triggers of a workspace by name, or the one that the parameter name names. Only the leader knows their latest looks, so it answers
 // unless the client takes what this node has.
-func (s *Server) triggers(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apitype.TriggersQuery) (map[string]apitype.Trigger, error) {
 	workspace := r.PathValue("workspace")
 	looks, elsewhere := s.Looks()
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var watches map[string]wire.Watch
 	if looks != nil {
 		watches = looks.Watches(workspace)
 	}
-	doc, only := map[string]apitype.Trigger{}, r.URL.Query().Get("name")
+	doc, only := map[string]apitype.Trigger{}, params.Name
 	v, predecessors := reading.View, map[string]string{}
 	for t := range v.Triggers(workspace) {
 		predecessors[t.Successor] = t.Name()
@@ -55,10 +55,9 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request) error {
 		doc[t.Name()] = one
 	}
 	if stale, _ := wantsStale(r); elsewhere != nil && len(doc) > 0 && !stale && !PassedOn(r) {
-		return elsewhere
+		return nil, elsewhere
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return doc, nil
 }
 
 // addOutcome adds the status and error of a run. An archived one may need a file of its own, so it is

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
 const (
@@ -24,23 +25,23 @@ type usualTask struct {
 }
 
 // usual answers from the latest good runs of a workflow, archived ones too.
-func (s *Server) usual(w http.ResponseWriter, r *http.Request) error {
-	if _, err := query(r, "workflow"); err != nil {
-		return err
+func (s *Server) usual(w http.ResponseWriter, r *http.Request) (*usualDoc, error) {
+	if _, err := fields.RequiredParam(r.URL.Query(), "workflow"); err != nil {
+		return nil, err
 	}
 	filter, err := parseRunFilter(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	filter.statuses = []string{statusCompleted}
 	reading, err := s.readWorkspace(w, r, filter.workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	q, _ := filter.query(usualRuns + 1)
 	archived, err := s.Archive.List(r.Context(), reading.View, q)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	times := map[string][]int64{}
 	page := newRunsPage(reading.View, filter, usualRuns, archived, newWaiting(reading.View, filter.workspace))
@@ -48,7 +49,7 @@ func (s *Server) usual(w http.ResponseWriter, r *http.Request) error {
 	for _, run := range page.Runs {
 		v, err := s.Archive.Beside(r.Context(), reading.View, run.RunID)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for e := range v.RunExecutions(run.RunID, 0) {
 			if left--; left < 0 {
@@ -65,6 +66,5 @@ func (s *Server) usual(w http.ResponseWriter, r *http.Request) error {
 		slices.Sort(all)
 		doc.Tasks[name] = usualTask{all[len(all)/2], len(all)}
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }

@@ -30,18 +30,17 @@ func senderOf(t state.WebhookTerms) webhook.Sender {
 // sealedAs names the secret of a webhook among the things that are encrypted.
 func sealedAs(name string) string { return "webhook " + name }
 
-func (s *Server) webhooks(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) webhooks(w http.ResponseWriter, r *http.Request) ([]apitype.Webhook, error) {
 	id := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, id)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	docs := []apitype.Webhook{}
 	for h := range reading.View.Webhooks(id) {
 		docs = append(docs, s.newWebhookDoc(r.Context(), reading.View, h))
 	}
-	writeJSON(w, http.StatusOK, docs)
-	return nil
+	return docs, nil
 }
 
 func (s *Server) newWebhookDoc(ctx context.Context, v *state.View, h *state.Webhook) apitype.Webhook {

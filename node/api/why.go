@@ -11,19 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-func (s *Server) why(w http.ResponseWriter, r *http.Request) error {
-	workspace, err := query(r, "workspaceId")
-	if err != nil {
-		return err
-	}
-	run, err := query(r, "runId")
-	if err != nil {
-		return err
-	}
-	step, err := number(r, "step", 1, 1, 1<<30)
-	if err != nil {
-		return err
-	}
+func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.WhyQuery) (*apitype.Why, error) {
+	workspace, run, step := params.WorkspaceID, params.RunID, params.Step
 	doc := apitype.Why{Causes: []apitype.Cause{}}
 	reading, err := s.readRuns(w, r, workspace, run)
 	if e := asError(err); err != nil && e.Code == apitype.CodeNoQuorum {
@@ -35,19 +24,19 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request) error {
 		reading, err = s.readRuns(w, r, workspace, run)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	v, err := s.Archive.Beside(r.Context(), reading.View, run)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	seen, ok := seeRun(v, workspace, run)
 	if !ok {
-		return noRun(v, workspace, run)
+		return nil, noRun(v, workspace, run)
 	}
 	e := seen.latest(v, int(step))
 	if e == nil {
-		return &apitype.Error{Code: scheduler.CodeNotFound, Message: fmt.Sprintf("run %s has no step %d", run, step)}
+		return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: fmt.Sprintf("run %s has no step %d", run, step)}
 	}
 	y := scheduler.NewWhy(v)
 	causes := y.Of(e.ID(), v.Time())
@@ -60,8 +49,7 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request) error {
 	for _, c := range causes {
 		doc.Causes = append(doc.Causes, s.newCauseDoc(r.Context(), v, c))
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return &doc, nil
 }
 
 // maxHolders is how many holders of a limit a sentence names.

@@ -22,21 +22,20 @@ const (
 )
 
 // workflows summarises the registered workflows of a workspace.
-func (s *Server) workflows(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) workflows(w http.ResponseWriter, r *http.Request) (map[string]*apitype.WorkflowSummary, error) {
 	workspace := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	doc := newWorkflowSummaries(reading.View, workspace)
 	if err := s.addArchived(r.Context(), reading.View, workspace, doc); err != nil {
-		return err
+		return nil, err
 	}
 	for _, summary := range doc {
 		conclude(summary)
 	}
-	writeJSON(w, http.StatusOK, doc)
-	return nil
+	return doc, nil
 }
 
 // newWorkflowSummaries has the runs in the tables, by module/target.

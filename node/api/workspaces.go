@@ -11,17 +11,16 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-func (s *Server) workspaces(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) workspaces(w http.ResponseWriter, r *http.Request) (map[string]apitype.Workspace, error) {
 	sees, err := s.scope(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	reading, err := s.read(w, r)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	writeJSON(w, http.StatusOK, workspacesDoc(reading.View, sees))
-	return nil
+	return workspacesDoc(reading.View, sees), nil
 }
 
 func workspacesDoc(v *state.View, sees scope) map[string]apitype.Workspace {

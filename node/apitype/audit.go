@@ -21,7 +21,7 @@ type Audit struct {
 
 // AuditQuery is the query of GET /api/audit.
 type AuditQuery struct {
-	Since int64  `json:"since,omitempty"` // only what is not older, in milliseconds since 1970
-	Who   string `json:"who,omitempty"`   // only what the token of this name or id was used for
-	Limit int    `json:"limit,omitempty"` // only the newest: 1000 if not given, at most 10000
+	Since int64  `json:"since,omitempty" range:"0,9007199254740992"`     // only what is not older, in milliseconds since 1970
+	Who   string `json:"who,omitempty"`                                  // only what the token of this name or id was used for
+	Limit int64  `json:"limit,omitempty" range:"1,10000" default:"1000"` // only the newest: 1000 if not given, at most 10000
 }

@@ -47,6 +47,6 @@ type SetCalendarRequest struct {
 
 // CalendarsQuery is the query of GET /topics/calendars.
 type CalendarsQuery struct {
-	Year int `json:"year,omitempty"` // of the days; the next twelve months if it is left out
+	Year int64 `json:"year,omitempty" range:"2025,2200"` // of the days; the next twelve months if it is left out
 	ReadQuery
 }

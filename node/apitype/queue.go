@@ -21,6 +21,6 @@ type Queued struct {
 
 // QueueQuery is the query of GET /topics/workspaces/{workspace}/queue.
 type QueueQuery struct {
-	Limit int `json:"limit,omitempty"` // at most 10,000. The header Coflux-Left-Off says how many more there are
+	Limit int64 `json:"limit,omitempty" range:"1,10000" default:"10000"` // at most 10,000. The header Coflux-Left-Off says how many more there are
 	ReadQuery
 }

@@ -43,7 +43,7 @@ type RunsQuery struct {
 type AwaitRunQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	RunID       string `json:"runId"`
-	TimeoutMs   int    `json:"timeoutMs,omitempty"` // at most 300,000; 30,000 if it is left out
+	TimeoutMs   int64  `json:"timeoutMs,omitempty" range:"0,300000" default:"30000"` // at most 300,000; 30,000 if it is left out
 	ReadQuery
 }
 
@@ -51,7 +51,7 @@ type AwaitRunQuery struct {
 type WhyQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	RunID       string `json:"runId"`
-	Step        int    `json:"step,omitempty"` // the whole run if it is left out
+	Step        int64  `json:"step,omitempty" range:"1,1073741824" default:"1"` // the whole run if it is left out
 	ReadQuery
 }
 

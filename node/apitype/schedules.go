@@ -119,14 +119,14 @@ type SchedulesQuery struct {
 // DueTimesQuery is the query of GET /api/due_times.
 type DueTimesQuery struct {
 	WorkspaceID string `json:"workspaceId"`
-	Hours       int64  `json:"hours,omitempty"` // 1 to 744, 24 if not given
+	Hours       int64  `json:"hours,omitempty" range:"1,744" default:"24"` // 1 to 744, 24 if not given
 }
 
 // ScheduleTimesQuery is the query of GET /api/schedule_times.
 type ScheduleTimesQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	Name        string `json:"name"`
-	Count       int    `json:"count,omitempty"` // 1 to 1000; 10 if it is left out
+	Count       int64  `json:"count,omitempty" range:"1,1000" default:"10"` // 1 to 1000; 10 if it is left out
 	ReadQuery
 }
 

@@ -24,13 +24,13 @@ type StreamPage struct {
 type ReadStreamQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	StreamID    string `json:"streamId"`
-	From        int64  `json:"from,omitempty"`      // the number of the first item that is wanted, 0 if it is left out
-	TimeoutMs   int    `json:"timeoutMs,omitempty"` // at most 300,000; 30,000 if it is left out
+	From        int64  `json:"from,omitempty" range:"0,9007199254740992"`            // the number of the first item that is wanted, 0 if it is left out
+	TimeoutMs   int64  `json:"timeoutMs,omitempty" range:"0,300000" default:"30000"` // at most 300,000; 30,000 if it is left out
 	ReadQuery
 }
 
 // StreamQuery is the query of GET /topics/workspaces/{workspace}/streams/{stream}.
 type StreamQuery struct {
-	Before int64 `json:"before,omitempty"` // show the items before the one with this number; the newest if it is left out
+	Before int64 `json:"before,omitempty" range:"0,9007199254740992" default:"9007199254740992"` // show the items before the one with this number; the newest if it is left out
 	ReadQuery
 }

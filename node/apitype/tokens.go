@@ -15,10 +15,10 @@ type Token struct {
 
 // CreateTokenRequest is the body of POST /api/create_token.
 type CreateTokenRequest struct {
-	Name       string   `json:"name,omitempty" check:"text"` // whom or what it is for
-	Role       string   `json:"role,omitempty"`              // read, submit, worker, operate or admin; submit if it is left out
-	Workspaces []string `json:"workspaces,omitempty"`        // patterns of their names; if they are left out, those of the caller
-	ExpiresAt  int64    `json:"expiresAt,omitempty"`         // seconds since 1970; 0 means never
+	Name       string   `json:"name,omitempty" check:"text"`           // whom or what it is for
+	Role       string   `json:"role,omitempty"`                        // read, submit, worker, operate or admin; submit if it is left out
+	Workspaces []string `json:"workspaces,omitempty" check:"deferred"` // patterns of their names; if they are left out, those of the caller
+	ExpiresAt  int64    `json:"expiresAt,omitempty"`                   // seconds since 1970; 0 means never
 }
 
 // CreateTokenResponse is the reply of POST /api/create_token.

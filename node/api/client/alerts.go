@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // Alerts lists the alerts of a workspace, and those of all workspaces.
@@ -25,28 +27,19 @@ type NewAlert struct {
 
 // CreateAlert makes an alert.
 func (c *Client) CreateAlert(ctx context.Context, a NewAlert) error {
-	body := map[string]any{"name": a.Name, "on": a.On, "to": a.To}
-	if a.Workspace != "" {
-		body["workspaceId"] = a.Workspace
-	}
-	if a.Workflow != "" {
-		body["workflow"] = a.Workflow
-	}
-	if a.After > 0 {
-		body["after"] = a.After.Milliseconds()
-	}
-	return c.change(ctx, "/api/create_alert", body, nil)
+	req := apitype.CreateAlertRequest{WorkspaceID: a.Workspace, Name: a.Name, Workflow: a.Workflow, On: a.On,
+		After: max(a.After, 0).Milliseconds(), To: a.To}
+	return c.change(ctx, "/api/create_alert", req, nil)
 }
 
 // DeleteAlert removes an alert of a workspace, "" for one of all workspaces.
 func (c *Client) DeleteAlert(ctx context.Context, workspace, name string) error {
-	return c.change(ctx, "/api/delete_alert", ofAlert(workspace, name), nil)
+	return c.change(ctx, "/api/delete_alert", apitype.DeleteAlertRequest{WorkspaceID: workspace, Name: name}, nil)
 }
 
 // TestAlert sends a notice that says that it is a test, and waits for its delivery, at most for wait.
 func (c *Client) TestAlert(ctx context.Context, workspace, name string, wait time.Duration) (out Tested, err error) {
-	body := ofAlert(workspace, name)
-	body["timeoutMs"] = wait.Milliseconds()
+	body := apitype.TestAlertRequest{WorkspaceID: workspace, Name: name, TimeoutMs: wait.Milliseconds()}
 	rep, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/test_alert", body: body, timeout: wait + 10*time.Second, idempotent: true, untilDone: true})
 	if err != nil || len(rep.body) == 0 { // nodes of earlier builds do not wait
 		return out, err
@@ -55,12 +48,4 @@ func (c *Client) TestAlert(ctx context.Context, workspace, name string, wait tim
 		return out, fmt.Errorf("decode the reply to test_alert: %w", err)
 	}
 	return out, nil
-}
-
-func ofAlert(workspace, name string) map[string]any {
-	body := map[string]any{"name": name}
-	if workspace != "" {
-		body["workspaceId"] = workspace
-	}
-	return body
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/url"
 	"strconv"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // Calendars lists the calendars of the mesh by name, with the days of a year; 0 means the next twelve months.
@@ -17,14 +19,10 @@ func (c *Client) Calendars(ctx context.Context, year int) (Document[map[string]C
 
 // SetCalendar makes or changes a calendar. The changes have their names in the interface: country, weekend, days, forget and import.
 func (c *Client) SetCalendar(ctx context.Context, name string, changes map[string]any) error {
-	body := map[string]any{"name": name}
-	for field, value := range changes {
-		body[field] = value
-	}
-	return c.change(ctx, "/api/set_calendar", body, nil)
+	return c.change(ctx, "/api/set_calendar", merged{apitype.CalendarRequest{Name: name}, changes}, nil)
 }
 
 // DeleteCalendar removes a calendar that no schedule names.
 func (c *Client) DeleteCalendar(ctx context.Context, name string) error {
-	return c.change(ctx, "/api/delete_calendar", map[string]any{"name": name}, nil)
+	return c.change(ctx, "/api/delete_calendar", apitype.CalendarRequest{Name: name}, nil)
 }

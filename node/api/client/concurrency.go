@@ -1,6 +1,10 @@
 package client
 
-import "context"
+import (
+	"context"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
 
 // Concurrency lists the limits of a workspace by the names that executions need.
 func (c *Client) Concurrency(ctx context.Context, workspace string) (Document[map[string]Limit], error) {
@@ -20,15 +24,15 @@ func (c *Client) Concurrency(ctx context.Context, workspace string) (Document[ma
 
 // SetConcurrency sets how many executions that need a name may run at once.
 func (c *Client) SetConcurrency(ctx context.Context, workspace, name string, limit int) error {
-	return c.change(ctx, "/api/set_concurrency", map[string]any{"workspaceId": workspace, "name": name, "limit": limit}, nil)
+	return c.change(ctx, "/api/set_concurrency", apitype.SetConcurrencyRequest{WorkspaceID: workspace, Name: name, Limit: &limit}, nil)
 }
 
 // SetRate sets how many executions that need a name may start in a time, such as 10/m.
 func (c *Client) SetRate(ctx context.Context, workspace, name, rate string) error {
-	return c.change(ctx, "/api/set_concurrency", map[string]any{"workspaceId": workspace, "name": name, "rate": rate}, nil)
+	return c.change(ctx, "/api/set_concurrency", apitype.SetConcurrencyRequest{WorkspaceID: workspace, Name: name, Rate: &rate}, nil)
 }
 
 // ClearConcurrency has the limit hold again that the code declares.
 func (c *Client) ClearConcurrency(ctx context.Context, workspace, name string) error {
-	return c.change(ctx, "/api/clear_concurrency", map[string]any{"workspaceId": workspace, "name": name}, nil)
+	return c.change(ctx, "/api/clear_concurrency", apitype.ClearConcurrencyRequest{WorkspaceID: workspace, Name: name}, nil)
 }

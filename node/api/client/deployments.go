@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"encoding/json"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // Deploy is a new version of a deployment. Its bundle was stored as a blob before.
@@ -33,14 +35,8 @@ type Renames struct {
 	CarryOver bool
 }
 
-func (r Renames) addTo(body map[string]any) map[string]any {
-	if r.Confirm {
-		body["confirmRenames"] = true
-	}
-	if r.CarryOver {
-		body["carryOver"] = true
-	}
-	return body
+func (r Renames) options() apitype.RenameOptions {
+	return apitype.RenameOptions{ConfirmRenames: r.Confirm, CarryOver: r.CarryOver}
 }
 
 // The codes with which a deployment is refused.
@@ -53,14 +49,9 @@ const (
 
 // Deploy makes a new version the current one, after a node has imported it. That may take as long as the import.
 func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out Deployed, err error) {
-	body := map[string]any{"workspaceId": workspace, "name": d.Name, "bundle": d.Bundle, "modules": d.Modules, "expects": d.Expects, "replace": d.Replace, "script": d.Script}
-	if d.Repair {
-		body["repair"] = true
-	}
-	if d.Environment != nil {
-		body["environment"] = d.Environment
-	}
-	err = c.changeBy(ctx, trying("/api/deploy"), d.Renames.addTo(body), &out)
+	req := apitype.DeployRequest{WorkspaceID: workspace, Name: d.Name, Bundle: d.Bundle, Modules: d.Modules, Expects: d.Expects,
+		Environment: d.Environment, Replace: d.Replace, Script: d.Script, Repair: d.Repair, RenameOptions: d.Renames.options()}
+	err = c.changeBy(ctx, trying("/api/deploy"), req, &out)
 	return out, err
 }
 
@@ -76,14 +67,14 @@ func (c *Client) Rollback(ctx context.Context, workspace, name string, version, 
 
 // RollbackWith is like Rollback, and says what happens to triggers that look renamed.
 func (c *Client) RollbackWith(ctx context.Context, workspace, name string, version, expects int, renames Renames) (out Deployed, err error) {
-	body := map[string]any{"workspaceId": workspace, "name": name, "version": version, "expects": expects}
-	err = c.changeBy(ctx, trying("/api/rollback"), renames.addTo(body), &out)
+	req := apitype.RollbackRequest{WorkspaceID: workspace, Name: name, Version: version, Expects: expects, RenameOptions: renames.options()}
+	err = c.changeBy(ctx, trying("/api/rollback"), req, &out)
 	return out, err
 }
 
 // RemoveDeployment removes a deployment with all its versions. It is refused while unfinished executions need it.
 func (c *Client) RemoveDeployment(ctx context.Context, workspace, name string) error {
-	return c.change(ctx, "/api/remove_deployment", map[string]any{"workspaceId": workspace, "name": name}, nil)
+	return c.change(ctx, "/api/remove_deployment", apitype.RemoveDeploymentRequest{WorkspaceID: workspace, Name: name}, nil)
 }
 
 // Deployments lists the deployments of a workspace by name.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // HistoryChange says what is to hold from now on: fields that are nil stay. Without a workspace it is the mesh's, ArchiveAfterMs in any
@@ -30,17 +32,7 @@ func (c *Client) History(ctx context.Context) (Document[History], error) {
 
 // SetHistory changes how long finished runs stay in memory, and what is kept of them.
 func (c *Client) SetHistory(ctx context.Context, h HistoryChange) error {
-	body := map[string]any{}
-	for name, value := range map[string]*int64{"archiveAfterMs": cmp.Or(h.ArchiveAfterMs, h.PackAfterMs), "keepMs": h.KeepMs, "keepRuns": h.KeepRuns, "keepBytes": h.KeepBytes} {
-		if value != nil {
-			body[name] = *value
-		}
-	}
-	if h.Workspace != "" {
-		body["workspaceId"] = h.Workspace
-	}
-	if h.Workflow != "" {
-		body["workflow"] = h.Workflow
-	}
-	return c.change(ctx, "/api/set_history", body, nil)
+	req := apitype.SetHistoryRequest{WorkspaceID: h.Workspace, Workflow: h.Workflow, ArchiveAfterMs: cmp.Or(h.ArchiveAfterMs, h.PackAfterMs),
+		KeepMs: h.KeepMs, KeepRuns: h.KeepRuns, KeepBytes: h.KeepBytes}
+	return c.change(ctx, "/api/set_history", req, nil)
 }

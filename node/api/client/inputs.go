@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // Inputs lists by id the open inputs of a workspace that an execution waits for.
@@ -13,16 +15,16 @@ func (c *Client) Inputs(ctx context.Context, workspace string) (Document[map[str
 
 // Input reads one input, of whatever workspace.
 func (c *Client) Input(ctx context.Context, id string) (Document[Input], error) {
-	return readCall[Input](ctx, c, call{method: http.MethodPost, path: "/api/get_input", body: map[string]string{"inputId": id}, idempotent: true}, nil)
+	return readCall[Input](ctx, c, call{method: http.MethodPost, path: "/api/get_input", body: apitype.GetInputRequest{InputID: id}, idempotent: true}, nil)
 }
 
 // RespondInput answers an input with a JSON text. This and DismissInput are repeated as a submission is, until they are
 // answered or the context ends.
 func (c *Client) RespondInput(ctx context.Context, id string, value json.RawMessage) error {
-	return c.change(ctx, "/api/respond_input", map[string]any{"inputId": id, "value": value}, nil)
+	return c.change(ctx, "/api/respond_input", apitype.RespondInputRequest{InputID: id, Value: value}, nil)
 }
 
 // DismissInput ends an input without an answer.
 func (c *Client) DismissInput(ctx context.Context, id string) error {
-	return c.change(ctx, "/api/dismiss_input", map[string]any{"inputId": id}, nil)
+	return c.change(ctx, "/api/dismiss_input", apitype.DismissInputRequest{InputID: id}, nil)
 }

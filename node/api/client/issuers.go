@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"encoding/json"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // NewIssuer describes an issuer. Without Keys, the node asks the provider for them.
@@ -22,10 +24,10 @@ func (c *Client) Issuers(ctx context.Context) (Document[[]Issuer], error) {
 
 // AddIssuer gives the users of a provider access.
 func (c *Client) AddIssuer(ctx context.Context, i NewIssuer) error {
-	return c.post(ctx, call{path: "/api/add_issuer", body: i}, nil)
+	return c.post(ctx, call{path: "/api/add_issuer", body: apitype.AddIssuerRequest(i)}, nil)
 }
 
 // RemoveIssuer ends it.
 func (c *Client) RemoveIssuer(ctx context.Context, url string) error {
-	return c.post(ctx, call{path: "/api/remove_issuer", body: map[string]string{"url": url}}, nil)
+	return c.post(ctx, call{path: "/api/remove_issuer", body: apitype.RemoveIssuerRequest{URL: url}}, nil)
 }

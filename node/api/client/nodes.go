@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // Nodes lists the members. It needs no quorum.
@@ -16,22 +18,22 @@ func (c *Client) Nodes(ctx context.Context) (Document[Nodes], error) {
 
 // LoseNode states that the machine of a node, which is out of contact, is off.
 func (c *Client) LoseNode(ctx context.Context, node string) error {
-	return c.change(ctx, "/api/lose_node", map[string]any{"node": node}, nil)
+	return c.change(ctx, "/api/lose_node", apitype.LoseNodeRequest{Node: node}, nil)
 }
 
 // DrainNode keeps new work away from a node or worker, named by its id or name. With back, it takes work again.
 func (c *Client) DrainNode(ctx context.Context, node string, back bool) error {
-	return c.change(ctx, "/api/drain_node", map[string]any{"node": node, "back": back}, nil)
+	return c.change(ctx, "/api/drain_node", apitype.DrainNodeRequest{Node: node, Back: back}, nil)
 }
 
 // SetLease changes how long work may be out of contact, unless its task says otherwise.
 func (c *Client) SetLease(ctx context.Context, lease time.Duration) error {
-	return c.change(ctx, "/api/set_lease", map[string]any{"lease": lease.Milliseconds()}, nil)
+	return c.change(ctx, "/api/set_lease", apitype.SetLeaseRequest{Lease: lease.Milliseconds()}, nil)
 }
 
 // CreateJoinToken makes a token with which so many machines can join the mesh.
 func (c *Client) CreateJoinToken(ctx context.Context, uses int, ttl time.Duration) (doc Document[JoinToken], err error) {
-	reply, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/create_join_token", idempotent: true, body: map[string]any{"uses": uses, "ttl": int64(ttl / time.Second)}})
+	reply, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/create_join_token", idempotent: true, body: apitype.CreateJoinTokenRequest{Uses: &uses, TTL: new(int64(ttl / time.Second))}})
 	if err != nil {
 		return doc, err
 	}
@@ -41,25 +43,25 @@ func (c *Client) CreateJoinToken(ctx context.Context, uses int, ttl time.Duratio
 
 // Resume lets work start again in a mesh that was recovered or restored.
 func (c *Client) Resume(ctx context.Context) error {
-	return c.change(ctx, "/api/resume", map[string]any{}, nil)
+	return c.change(ctx, "/api/resume", struct{}{}, nil)
 }
 
 // RemoveNode begins the removal of a node, named by its id or name. destroyed states that its data is lost.
 func (c *Client) RemoveNode(ctx context.Context, node string, destroyed bool) (Document[Removal], error) {
-	return c.removal(ctx, map[string]any{"node": node, "destroyed": destroyed})
+	return c.removal(ctx, apitype.RemoveNodeRequest{Node: node, Destroyed: destroyed})
 }
 
 // RemovalOf tells how far the removal of a node is.
 func (c *Client) RemovalOf(ctx context.Context, node string) (Document[Removal], error) {
-	return c.removal(ctx, map[string]any{"node": node, "action": "look"})
+	return c.removal(ctx, apitype.RemoveNodeRequest{Node: node, Action: "look"})
 }
 
 // KeepNode cancels the removal of a node that has not left yet.
 func (c *Client) KeepNode(ctx context.Context, node string) (Document[Removal], error) {
-	return c.removal(ctx, map[string]any{"node": node, "action": "cancel"})
+	return c.removal(ctx, apitype.RemoveNodeRequest{Node: node, Action: "cancel"})
 }
 
-func (c *Client) removal(ctx context.Context, body map[string]any) (doc Document[Removal], err error) {
+func (c *Client) removal(ctx context.Context, body apitype.RemoveNodeRequest) (doc Document[Removal], err error) {
 	reply, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/remove_node", idempotent: true, body: body})
 	if err != nil {
 		return doc, err

@@ -1,6 +1,10 @@
 package client
 
-import "context"
+import (
+	"context"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
 
 // StepObservations reads what a step has observed. The step is given by its number.
 func (c *Client) StepObservations(ctx context.Context, workspace, run, step string) (Document[StepObservations], error) {
@@ -18,12 +22,6 @@ type RerunOptions struct {
 
 // RerunWith is RerunStep with options.
 func (c *Client) RerunWith(ctx context.Context, workspace, step string, o RerunOptions) (out Rerun, err error) {
-	body := map[string]any{"workspaceId": workspace, "stepId": step}
-	if o.SameVersion {
-		body["sameVersion"] = true
-	}
-	if o.KeepFailures != nil {
-		body["keepFailures"] = *o.KeepFailures
-	}
-	return out, c.change(ctx, "/api/rerun_step", body, &out)
+	req := apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: o.SameVersion, KeepFailures: o.KeepFailures}
+	return out, c.change(ctx, "/api/rerun_step", req, &out)
 }

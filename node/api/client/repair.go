@@ -1,20 +1,17 @@
 package client
 
-import "context"
+import (
+	"context"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
 
 // CodeWouldRepeat refuses a repair that would run steps again which have succeeded. The message names them.
 const CodeWouldRepeat = "would_repeat"
 
 // RepairStep mends a step, and lets its callers go on. It is repeated as a submission is.
 func (c *Client) RepairStep(ctx context.Context, workspace string, r RepairRequest) (out Repaired, err error) {
-	body := map[string]any{"workspaceId": workspace, "stepId": r.Step, "arguments": r.Arguments, "note": r.Note, "alone": r.Alone, "repeat": r.Repeat, "check": r.Check}
-	if r.Result != "" {
-		body["result"] = r.Result
-	}
-	if r.ResultValue != "" {
-		body["resultValue"] = r.ResultValue
-	}
-	err = c.change(ctx, "/api/repair_step", body, &out)
+	err = c.change(ctx, "/api/repair_step", apitype.RepairStepRequest{WorkspaceID: workspace, RepairRequest: r}, &out)
 	return out, err
 }
 

@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oklog/ulid/v2"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // SubmitRequest starts a run. Options is passed through as it is: waitFor, cache, delay and so on
@@ -33,115 +32,51 @@ type SubmitRequest struct {
 // Submit starts a run. It is sent again with the same request id until it is answered or the context
 // ends, so that a lost connection or a lost leader never starts the run twice.
 func (c *Client) Submit(ctx context.Context, r SubmitRequest) (Submitted, error) {
-	body := map[string]any{}
-	for k, v := range r.Options {
-		body[k] = v
-	}
-	body["module"], body["target"] = r.Module, r.Target
-	if r.WorkspaceID != "" {
-		body["workspaceId"] = r.WorkspaceID
-	} else {
-		body["workspace"] = r.Workspace
+	req := apitype.SubmitWorkflowRequest{WorkspaceID: r.WorkspaceID, Module: r.Module, Target: r.Target, IdempotencyKey: r.IdempotencyKey}
+	req.RequestID = r.RequestID
+	if r.WorkspaceID == "" {
+		req.Workspace = r.Workspace
 	}
 	kind := "json"
 	if r.Typed {
 		kind = "typed"
 	}
-	addArguments(body, kind, r.Arguments, r.Named)
-	if r.IdempotencyKey != "" {
-		body["idempotencyKey"] = r.IdempotencyKey
-	}
-	if r.RequestID != "" {
-		body["requestId"] = r.RequestID
-	}
-	var out struct {
-		Submitted
-		WorkspaceID string `json:"workspaceId"`
-	}
-	err := c.change(ctx, "/api/submit_workflow", body, &out)
-	out.Submitted.WorkspaceID = cmp.Or(out.WorkspaceID, r.WorkspaceID)
-	return out.Submitted, err
+	req.Arguments, req.NamedArguments = newArguments(kind, r.Arguments, r.Named)
+	var out apitype.SubmitWorkflowResponse
+	err := c.change(ctx, "/api/submit_workflow", merged{r.Options, req}, &out)
+	return Submitted{WorkspaceID: cmp.Or(out.WorkspaceID, r.WorkspaceID), RunID: out.RunID, StepID: out.StepID,
+		ExecutionID: out.ExecutionID, Warning: out.Warning}, err
 }
 
-// addArguments puts the texts of arguments into the body of a request.
-func addArguments(body map[string]any, kind string, texts []string, byName map[string]string) {
-	arguments := make([][2]string, len(texts))
-	for i, a := range texts {
-		arguments[i] = [2]string{kind, a}
+// newArguments returns the positional and named arguments of a request.
+func newArguments(kind string, texts []string, byName map[string]string) (positional []apitype.Argument, named map[string]apitype.Argument) {
+	positional = make([]apitype.Argument, len(texts))
+	for i, text := range texts {
+		positional[i] = apitype.Argument{kind, text}
 	}
-	body["arguments"] = arguments
-	if len(byName) > 0 || kind == "typed" { // with it, the workflow has to be registered
-		named := map[string][2]string{}
-		for name, a := range byName {
-			named[name] = [2]string{kind, a}
+	if len(byName) > 0 || kind == "typed" { // even an empty map requires a registered workflow
+		named = map[string]apitype.Argument{}
+		for name, text := range byName {
+			named[name] = apitype.Argument{kind, text}
 		}
-		body["namedArguments"] = named
 	}
+	return positional, named
 }
 
 // RerunStep runs a step once more, in its own workspace or one that inherits from it. It is repeated as a submission is.
 func (c *Client) RerunStep(ctx context.Context, workspace, step string) (out Rerun, err error) {
-	return out, c.change(ctx, "/api/rerun_step", map[string]any{"workspaceId": workspace, "stepId": step}, &out)
+	return out, c.change(ctx, "/api/rerun_step", apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step}, &out)
 }
 
 // RerunSameVersion is RerunStep with the version of deployed code that the latest attempt had, instead of the current one.
 func (c *Client) RerunSameVersion(ctx context.Context, workspace, step string) (out Rerun, err error) {
-	return out, c.change(ctx, "/api/rerun_step", map[string]any{"workspaceId": workspace, "stepId": step, "sameVersion": true}, &out)
-}
-
-// change asks for what must not be done twice. It is sent again with the same request id (a new ULID, unless the body has
-// one) until it is answered or the context ends.
-func (c *Client) change(ctx context.Context, path string, body map[string]any, out any) error {
-	return c.changeBy(ctx, call{path: path, idempotent: true, untilDone: true}, body, out)
-}
-
-// changeBy is change by a call that says how often it is sent, and how long an attempt may take.
-func (c *Client) changeBy(ctx context.Context, cl call, body map[string]any, out any) error {
-	began := time.Now()
-	_, given := body["requestId"]
-	if !given {
-		body["requestId"] = ulid.MustNew(ulid.Timestamp(began), rand.Reader).String()
-	}
-	cl.body = body
-	err := c.post(ctx, cl, out)
-	if at, ok := logTime(err); ok && !given && time.Since(began) < time.Minute {
-		// The id was fresh, so the clocks differ: it was not executed, and is made once more from the mesh's time.
-		body["requestId"] = ulid.MustNew(at, rand.Reader).String()
-		err = c.post(ctx, cl, out)
-	}
-	return err
-}
-
-// logTime is the mesh's time, milliseconds, in the refusal of an expired id.
-func logTime(err error) (ms uint64, ok bool) {
-	var refused *Error
-	if !errors.As(err, &refused) || refused.Code != "expired" {
-		return 0, false
-	}
-	var details struct{ LogTime string }
-	if json.Unmarshal(refused.Details, &details) != nil {
-		return 0, false
-	}
-	ms, perr := strconv.ParseUint(details.LogTime, 10, 64)
-	return ms, perr == nil && ms <= ulid.MaxTime()
+	return out, c.change(ctx, "/api/rerun_step", apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: true}, &out)
 }
 
 // CancelExecution cancels an execution and all that descends from it.
 func (c *Client) CancelExecution(ctx context.Context, workspace, execution string) error {
-	body := map[string]string{"workspaceId": workspace, "executionId": execution}
+	body := apitype.CancelExecutionRequest{WorkspaceID: workspace, ExecutionID: execution}
 	return c.post(ctx, call{path: "/api/cancel_execution", body: body, idempotent: true}, nil)
-}
-
-func (c *Client) post(ctx context.Context, cl call, out any) error {
-	cl.method = http.MethodPost
-	rep, err := c.withRetries(ctx, cl)
-	if err != nil || out == nil {
-		return err
-	}
-	if err := json.Unmarshal(rep.body, out); err != nil {
-		return fmt.Errorf("decode the reply to %s: %w", cl.path, err)
-	}
-	return nil
 }
 
 // Run reads a run document.

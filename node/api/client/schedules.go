@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/url"
 	"strconv"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // Schedules lists the schedules of a workspace by name.
@@ -27,19 +29,16 @@ type ScheduleRequest struct {
 	Options           map[string]any
 }
 
-func (r ScheduleRequest) body() map[string]any {
-	body := map[string]any{}
-	for k, v := range r.Options {
-		body[k] = v
-	}
-	body["workspaceId"], body["name"] = r.WorkspaceID, r.Name
-	if r.Module != "" {
-		body["module"], body["target"] = r.Module, r.Target
-	}
+func (r ScheduleRequest) body() merged {
+	var req apitype.UpdateScheduleRequest
+	req.WorkspaceID, req.Name = r.WorkspaceID, r.Name
 	if r.Arguments != nil || len(r.Named) > 0 {
-		addArguments(body, "json", r.Arguments, r.Named)
+		req.Arguments, req.NamedArguments = newArguments("json", r.Arguments, r.Named)
 	}
-	return body
+	if r.Module == "" {
+		return merged{r.Options, req}
+	}
+	return merged{r.Options, apitype.CreateScheduleRequest{Module: r.Module, Target: r.Target, UpdateScheduleRequest: req}}
 }
 
 // CreateSchedule makes a schedule. This and the other changes are repeated as a submission is.
@@ -54,25 +53,23 @@ func (c *Client) UpdateSchedule(ctx context.Context, r ScheduleRequest) error {
 
 // PauseSchedule pauses a schedule, so that it starts nothing.
 func (c *Client) PauseSchedule(ctx context.Context, workspace, name string) error {
-	return c.change(ctx, "/api/pause_schedule", map[string]any{"workspaceId": workspace, "name": name}, nil)
+	return c.change(ctx, "/api/pause_schedule", apitype.ScheduleRequest{WorkspaceID: workspace, Name: name}, nil)
 }
 
 // ResumeSchedule ends a pause.
 func (c *Client) ResumeSchedule(ctx context.Context, workspace, name string) error {
-	return c.change(ctx, "/api/resume_schedule", map[string]any{"workspaceId": workspace, "name": name}, nil)
+	return c.change(ctx, "/api/resume_schedule", apitype.ScheduleRequest{WorkspaceID: workspace, Name: name}, nil)
 }
 
 // DeleteSchedule removes a schedule.
 func (c *Client) DeleteSchedule(ctx context.Context, workspace, name string) error {
-	return c.change(ctx, "/api/delete_schedule", map[string]any{"workspaceId": workspace, "name": name}, nil)
+	return c.change(ctx, "/api/delete_schedule", apitype.ScheduleRequest{WorkspaceID: workspace, Name: name}, nil)
 }
 
 // RunSchedule starts a run of a schedule at once and returns its id.
 func (c *Client) RunSchedule(ctx context.Context, workspace, name string) (run string, err error) {
-	var out struct {
-		RunID string `json:"runId"`
-	}
-	err = c.change(ctx, "/api/run_schedule", map[string]any{"workspaceId": workspace, "name": name}, &out)
+	var out apitype.RunScheduleResponse
+	err = c.change(ctx, "/api/run_schedule", apitype.ScheduleRequest{WorkspaceID: workspace, Name: name}, &out)
 	return out.RunID, err
 }
 

@@ -1,6 +1,10 @@
 package client
 
-import "context"
+import (
+	"context"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
 
 // Secrets lists the secrets of a workspace by name, those that it inherits too.
 func (c *Client) Secrets(ctx context.Context, workspace string) (Document[map[string]Secret], error) {
@@ -9,12 +13,12 @@ func (c *Client) Secrets(ctx context.Context, workspace string) (Document[map[st
 
 // SetSecret gives a secret of a workspace a value.
 func (c *Client) SetSecret(ctx context.Context, workspace, name, value string) error {
-	return c.change(ctx, "/api/set_secret", map[string]any{"workspaceId": workspace, "name": name, "value": value}, nil)
+	return c.change(ctx, "/api/set_secret", apitype.SetSecretRequest{WorkspaceID: workspace, Name: name, Value: value}, nil)
 }
 
 // DeleteSecret forgets a secret.
 func (c *Client) DeleteSecret(ctx context.Context, workspace, name string) error {
-	return c.change(ctx, "/api/delete_secret", map[string]any{"workspaceId": workspace, "name": name}, nil)
+	return c.change(ctx, "/api/delete_secret", apitype.DeleteSecretRequest{WorkspaceID: workspace, Name: name}, nil)
 }
 
 // RotateSecret gives the mesh a new secret. The answer is the token that replaces the first one of the mesh, if it had one.

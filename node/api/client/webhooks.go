@@ -1,6 +1,10 @@
 package client
 
-import "context"
+import (
+	"context"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
 
 // Webhooks lists those of a workspace by name.
 func (c *Client) Webhooks(ctx context.Context, workspace string) (Document[[]Webhook], error) {
@@ -11,10 +15,7 @@ func (c *Client) Webhooks(ctx context.Context, workspace string) (Document[[]Web
 // word. fields are those beside the workspace and the name, such as sender, signature and deliveryId.
 // Only add and renew give a secret.
 func (c *Client) ChangeWebhook(ctx context.Context, how, workspace, name string, fields map[string]any) (out WebhookSecret, err error) {
-	body := map[string]any{"workspaceId": workspace, "name": name}
-	for field, value := range fields {
-		body[field] = value
-	}
+	body := merged{apitype.WebhookRequest{WorkspaceID: workspace, Name: name}, fields}
 	var into any
 	if how == "add" || how == "renew" {
 		into = &out

@@ -7,6 +7,8 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // WorkerStream says how to open the stream of a worker: the URL of the WebSocket, what to send along, and with what. The
@@ -28,13 +30,13 @@ func Refusal(res *http.Response) error {
 
 // PostLogs hands over log lines, encoded entries of journal. The batch's id makes a repeat harmless.
 func (c *Client) PostLogs(ctx context.Context, batch string, messages []json.RawMessage) error {
-	_, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/logs", body: map[string]any{"batch": batch, "messages": messages}})
+	_, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/logs", body: apitype.PostLogsRequest{Batch: batch, Messages: messages}})
 	return err
 }
 
 // PostMetrics hands over points and definitions of metrics, encoded entries of journal, likewise.
 func (c *Client) PostMetrics(ctx context.Context, batch string, entries []json.RawMessage) error {
-	_, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/metrics", body: map[string]any{"batch": batch, "entries": entries}})
+	_, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/metrics", body: apitype.PostMetricsRequest{Batch: batch, Entries: entries}})
 	return err
 }
 
@@ -68,7 +70,7 @@ func (c *Client) OpenBlob(ctx context.Context, key string) (io.ReadCloser, error
 
 // HoldBlobs keeps blobs from being collected for an hour, until a row refers to them. not_found for one that the mesh does not have.
 func (c *Client) HoldBlobs(ctx context.Context, keys []string) error {
-	_, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/hold_blobs", body: map[string]any{"keys": keys}, idempotent: true})
+	_, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/hold_blobs", body: apitype.HoldBlobsRequest{Keys: keys}, idempotent: true})
 	return err
 }
 

@@ -1,6 +1,10 @@
 package client
 
-import "context"
+import (
+	"context"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
 
 // Manifest is the former name of [Definition].
 type Manifest = Definition
@@ -13,12 +17,12 @@ func (c *Client) Manifests(ctx context.Context, workspace string) (Document[map[
 // RegisterManifests makes known which workflows modules have: module -> name -> definition. Modules that are not named stay
 // as they are. It is repeated as a submission is.
 func (c *Client) RegisterManifests(ctx context.Context, workspace string, modules map[string]map[string]Definition) error {
-	return c.change(ctx, "/api/register_manifests", map[string]any{"workspaceId": workspace, "manifests": modules}, nil)
+	return c.change(ctx, "/api/register_manifests", apitype.RegisterManifestsRequest{WorkspaceID: workspace, Manifests: modules}, nil)
 }
 
 // ArchiveModule makes the mesh forget the workflows of a module.
 func (c *Client) ArchiveModule(ctx context.Context, workspace, module string) error {
-	return c.change(ctx, "/api/archive_module", map[string]any{"workspaceId": workspace, "moduleName": module}, nil)
+	return c.change(ctx, "/api/archive_module", apitype.ArchiveModuleRequest{WorkspaceID: workspace, ModuleName: module}, nil)
 }
 
 // Workflow reads the definition of one workflow.

@@ -1,6 +1,10 @@
 package client
 
-import "context"
+import (
+	"context"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
 
 // Workspaces lists the workspaces by id, the archived ones too.
 func (c *Client) Workspaces(ctx context.Context) (Document[map[string]Workspace], error) {
@@ -10,14 +14,8 @@ func (c *Client) Workspaces(ctx context.Context) (Document[map[string]Workspace]
 // CreateWorkspace creates a workspace, based on the one with the id base if that is not empty, and returns its id. This
 // and the other changes are repeated as a submission is, until they are answered or the context ends.
 func (c *Client) CreateWorkspace(ctx context.Context, name, base string) (string, error) {
-	body := map[string]any{"name": name}
-	if base != "" {
-		body["baseId"] = base
-	}
-	var out struct {
-		ID string `json:"id"`
-	}
-	err := c.change(ctx, "/api/create_workspace", body, &out)
+	var out apitype.IDResponse
+	err := c.change(ctx, "/api/create_workspace", apitype.CreateWorkspaceRequest{Name: name, BaseID: base}, &out)
 	return out.ID, err
 }
 
@@ -29,30 +27,24 @@ type WorkspaceUpdate struct {
 
 // UpdateWorkspace changes a workspace's name or base.
 func (c *Client) UpdateWorkspace(ctx context.Context, id string, u WorkspaceUpdate) error {
-	body := map[string]any{"workspaceId": id}
-	if u.Name != "" {
-		body["name"] = u.Name
-	}
+	body := merged{apitype.UpdateWorkspaceRequest{WorkspaceID: id, Name: u.Name}}
 	if u.Base != nil {
-		body["baseId"] = nil
-		if *u.Base != "" {
-			body["baseId"] = *u.Base
-		}
+		body = append(body, map[string]*string{"baseId": OrNil(*u.Base)}) // null removes the base
 	}
 	return c.change(ctx, "/api/update_workspace", body, nil)
 }
 
 // PauseWorkspace pauses a workspace, so that nothing new starts in it.
 func (c *Client) PauseWorkspace(ctx context.Context, id string) error {
-	return c.change(ctx, "/api/pause_workspace", map[string]any{"workspaceId": id}, nil)
+	return c.change(ctx, "/api/pause_workspace", apitype.WorkspaceRequest{WorkspaceID: id}, nil)
 }
 
 // ResumeWorkspace ends a pause.
 func (c *Client) ResumeWorkspace(ctx context.Context, id string) error {
-	return c.change(ctx, "/api/resume_workspace", map[string]any{"workspaceId": id}, nil)
+	return c.change(ctx, "/api/resume_workspace", apitype.WorkspaceRequest{WorkspaceID: id}, nil)
 }
 
 // ArchiveWorkspace ends a workspace for ever.
 func (c *Client) ArchiveWorkspace(ctx context.Context, id string) error {
-	return c.change(ctx, "/api/archive_workspace", map[string]any{"workspaceId": id}, nil)
+	return c.change(ctx, "/api/archive_workspace", apitype.WorkspaceRequest{WorkspaceID: id}, nil)
 }

@@ -67,6 +67,8 @@ type field struct {
 	required    bool
 	format      Format
 	maxBytes    int
+
+	min, max, fallback int64 // of an integer in a query
 }
 
 // cache maps a struct type to its []field.
@@ -78,9 +80,8 @@ func fieldsOf(t reflect.Type) (all []field) {
 		return cached.([]field)
 	}
 	for sf := range t.Fields() {
-		check, limit, _ := strings.Cut(sf.Tag.Get("check"), ",")
 		if sf.Anonymous {
-			if check != "deferred" {
+			if sf.Tag.Get("check") != "deferred" {
 				for _, f := range fieldsOf(sf.Type) {
 					f.index = slices.Concat(sf.Index, f.index)
 					all = append(all, f)
@@ -88,14 +89,25 @@ func fieldsOf(t reflect.Type) (all []field) {
 			}
 			continue
 		}
-		name, options, _ := strings.Cut(sf.Tag.Get("json"), ",")
-		format, known := formats[check]
-		maxBytes, err := strconv.Atoi(cmp.Or(limit, strconv.Itoa(MaxName)))
-		if name == "" || err != nil || !known && !slices.Contains([]string{"", "millis", "ulid", "deferred"}, check) {
-			panic(fmt.Sprintf("%s.%s has invalid tags: %s", t, sf.Name, sf.Tag))
+		f, err := parseTags(sf.Tag)
+		if err != nil {
+			panic(fmt.Sprintf("%s.%s: %v", t, sf.Name, err))
 		}
-		all = append(all, field{name, check, sf.Index, options == "", format, maxBytes})
+		f.index = sf.Index
+		all = append(all, f)
 	}
 	cache.Store(t, all)
 	return all
+}
+
+func parseTags(tag reflect.StructTag) (f field, err error) {
+	name, options, _ := strings.Cut(tag.Get("json"), ",")
+	check, limit, _ := strings.Cut(tag.Get("check"), ",")
+	f = field{name: name, check: check, required: options == "", format: formats[check]}
+	if name == "" || f.format.Regexp == nil && !slices.Contains([]string{"", "millis", "ulid", "deferred"}, check) {
+		return f, fmt.Errorf("invalid tags %s", tag)
+	}
+	numbers := cmp.Or(limit, strconv.Itoa(MaxName)) + " " + cmp.Or(tag.Get("range"), "0,0") + " " + cmp.Or(tag.Get("default"), "0")
+	_, err = fmt.Sscanf(numbers, "%d %d,%d %d", &f.maxBytes, &f.min, &f.max, &f.fallback)
+	return f, err
 }
