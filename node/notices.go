@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/api"
+	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/oklog/ulid/v2"
@@ -78,7 +79,7 @@ func (n *Node) startForNotice(ctx context.Context, a *state.Alert, to notify.Add
 	}
 	var arguments []state.Value
 	for _, text := range texts {
-		value, err := api.Argument(text)
+		value, err := bind.ValueOf(text)
 		if err != nil {
 			return err
 		}

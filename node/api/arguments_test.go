@@ -1,161 +1,57 @@
 package api
 
 import (
-	"bytes"
 	"encoding/json"
-	"os"
 	"strings"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/node/internal/fields"
-	"github.com/google/go-cmp/cmp"
 )
 
-func TestWrap(t *testing.T) {
+func TestNamedArgumentsAreSubmitted(t *testing.T) {
 	t.Parallel()
-	tests := []struct{ in, want string }{
-		{`1`, `1`},
-		{` 3.0 `, `3.0`},
-		{`-0.10e+5`, `-0.10e+5`},
-		{`123456789012345678901234567890`, `123456789012345678901234567890`},
-		{`"J\u006fe\ud800"`, `"J\u006fe\ud800"`},
-		{`"}],{\"\\"`, `"}],{\"\\"`},
-		{`[ 1 , "a" ,null,true, [ ] ]`, `[1,"a",null,true,[]]`},
-		{`{}`, `{"type":"dict","items":[]}`},
-		{`{"b": 1, "a" : {"z":[{"y":2.50}]}}`, `{"type":"dict","items":["b",1,"a",{"type":"dict","items":["z",[{"type":"dict","items":["y",2.50]}]]}]}`},
-		{`{"a":1,"\u0061":2,"b":0,"a":3}`, `{"type":"dict","items":["a",3,"b",0]}`},
-		{`{"type":"dict","items":[]}`, `{"type":"dict","items":["type","dict","items",[]]}`},
-		{`{"é":1,"<":"&"}`, `{"type":"dict","items":["é",1,"<","&"]}`},
+	m := newMemory(t)
+	s, w := m.server(nil)
+	m.register(w, "shop", map[string]apitype.Definition{"ship": {Parameters: []apitype.Parameter{{Name: "item"}, {Name: "who", Default: ptr("null")}}}})
+	body := map[string]any{"workspaceId": w, "module": "shop", "target": "ship", "arguments": [][]string{{"json", "7"}},
+		"namedArguments": map[string][]string{"who": {"json", `"Joe"`}}}
+	got := submit(t, s, body)
+	if step := m.store.View().Step(state.StepID{Run: got.RunID, Number: 1}); len(step.Arguments) != 2 || string(step.Arguments[1].Data) != `"Joe"` {
+		t.Errorf("%+v", step.Arguments)
 	}
-	for _, tt := range tests {
-		got, err := wrap([]byte(tt.in))
-		if err != nil || string(got.text) != tt.want {
-			t.Errorf("%s: %s %v, want %s", tt.in, got.text, err, tt.want)
-		}
-	}
-	for _, bad := range []string{``, ` `, `{`, `joe`, `NaN`, `01`, `[1,]`, `{"a"}`, `1 2`, "\"\x01\"", `{a:1}`} {
-		if _, err := wrap([]byte(bad)); err != errNotJSON {
-			t.Errorf("%q: %v", bad, err)
-		}
-	}
-	for depth, want := range map[int]error{maxDepth: nil, maxDepth + 2: errTooDeep} {
-		if _, err := wrap([]byte(strings.Repeat("[", depth) + strings.Repeat("]", depth))); err != want {
-			t.Errorf("depth %d: %v", depth, err)
-		}
-		if _, err := wrap([]byte(strings.Repeat(`{"a":`, depth) + "1" + strings.Repeat("}", depth))); err != want {
-			t.Errorf("objects of depth %d: %v", depth, err)
-		}
-	}
-}
-
-// The vectors that the Python package is tested with: what other programs send has the form and the key that the same
-// argument has in a call from Python.
-func TestVectorsFromOutside(t *testing.T) {
-	t.Parallel()
-	text, err := os.ReadFile("../../pyexec/sdk/tests/vectors.json")
+	body["arguments"] = [][]string{}
+	text, err := json.Marshal(body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var vectors []struct {
-		JSON, Key string
-		Value     json.RawMessage
+	if w := ask(s, "POST", "/api/submit_workflow", string(text)); w.Code != 400 || !strings.Contains(w.Body.String(), `"hint":"it is ship(item, who = None)"`) {
+		t.Errorf("%d %s", w.Code, w.Body)
 	}
-	if err := json.Unmarshal(text, &vectors); err != nil {
-		t.Fatal(err)
+}
+
+// A submission as a command line sends it: the workspace by its name, and arguments as they were typed.
+func TestTypedArgumentsAreSubmitted(t *testing.T) {
+	t.Parallel()
+	m := newMemory(t)
+	s, w := m.server(nil)
+	text := "str"
+	m.register(w, "shop", map[string]apitype.Definition{"ship": {Parameters: []apitype.Parameter{{Name: "item", Schema: json.RawMessage(`{"type":"integer"}`)}, {Name: "who", Annotation: &text}}}})
+	body := map[string]any{"workspace": m.store.View().Workspace(w).Name, "module": "shop", "target": "ship",
+		"arguments": [][]string{{"typed", "7"}}, "namedArguments": map[string][]string{"who": {"typed", "42"}}}
+	got := submit(t, s, body)
+	if step := m.store.View().Step(state.StepID{Run: got.RunID, Number: 1}); len(step.Arguments) != 2 || string(step.Arguments[0].Data) != "7" || string(step.Arguments[1].Data) != `"42"` {
+		t.Errorf("%+v", step.Arguments)
 	}
-	tried := 0
-	for _, v := range vectors {
-		if v.JSON == "" {
-			continue
-		}
-		tried++
-		var want bytes.Buffer
-		if err := json.Compact(&want, v.Value); err != nil {
+	for change, want := range map[string]string{"seven": "has to be", "[7": "not_json"} {
+		body["arguments"] = [][]string{{"typed", change}}
+		text, err := json.Marshal(body)
+		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := wrap([]byte(v.JSON)); err != nil || string(got.text) != want.String() || got.key != v.Key {
-			t.Errorf("%s: %s with key %s, %v; want %s with key %s", v.JSON, got.text, got.key, err, want.String(), v.Key)
+		if w := ask(s, "POST", "/api/submit_workflow", string(text)); w.Code != 400 || !strings.Contains(w.Body.String(), want) {
+			t.Errorf("%s: %d %s", change, w.Code, w.Body)
 		}
 	}
-	if tried < 3 {
-		t.Errorf("only %d vectors say how they come from outside", tried)
-	}
-}
-
-// unwrap is the reverse of wrap on decoded JSON.
-func unwrap(v any) any {
-	switch v := v.(type) {
-	case []any:
-		for i := range v {
-			v[i] = unwrap(v[i])
-		}
-	case map[string]any:
-		out, items := map[string]any{}, v["items"].([]any)
-		for i := 0; i < len(items); i += 2 {
-			out[items[i].(string)] = unwrap(items[i+1])
-		}
-		return out
-	}
-	return v
-}
-
-func decodeExact(t *testing.T, text []byte) (v any) {
-	t.Helper()
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber()
-	if err := d.Decode(&v); err != nil {
-		t.Fatalf("%s: %v", text, err)
-	}
-	return v
-}
-
-// FuzzWrap: what comes out is JSON without plain objects, and means what went in.
-func FuzzWrap(f *testing.F) {
-	for _, seed := range []string{`1`, `{"a":[1.0,{"b":null}]}`, `"\ud800"`, `[[{}]]`, `{"a":1,"a":2}`, `{`, ` {"é" : "\"}" } `} {
-		f.Add(seed)
-	}
-	f.Fuzz(func(t *testing.T, in string) {
-		got, err := wrap([]byte(in))
-		if err != nil {
-			if json.Valid([]byte(in)) && err != errTooDeep {
-				t.Fatal(err)
-			}
-			return
-		}
-		if diff := cmp.Diff(decodeExact(t, []byte(in)), unwrap(decodeExact(t, got.text))); diff != "" {
-			t.Fatal(diff)
-		}
-	})
-}
-
-// FuzzSubmission: no body panics, and what is accepted fits the state's keys.
-func FuzzSubmission(f *testing.F) {
-	f.Add(`{"workspaceId":"W","module":"m","target":"t","arguments":[["json","1"]],"delay":5,"retries":null}`)
-	f.Add(`{"workspaceId":"W","module":"m","target":"t","arguments":[["json"]],"waitFor":[1],"requires":{"a":[true]}}`)
-	f.Add(`[]`)
-	f.Fuzz(func(t *testing.T, in string) {
-		b, err := fields.Parse([]byte(in))
-		if err != nil {
-			return
-		}
-		var req apitype.SubmitWorkflowRequest
-		b.Decode(&req)
-		sub, err := parseSubmission(b, &req)
-		if err != nil {
-			if asError(err).Code == "internal" {
-				t.Fatal(err)
-			}
-			return
-		}
-		if sub.Workspace == "" || sub.Module == "" || sub.Target == "" || sub.Delay < 0 || sub.Timeout < 0 ||
-			strings.ContainsRune(sub.Workspace+sub.Module+sub.Target+sub.IdempotencyKey, 0) {
-			t.Fatalf("accepted %+v", sub)
-		}
-		for _, a := range sub.given {
-			if !json.Valid(a.text) {
-				t.Fatalf("argument %s", a.text)
-			}
-		}
-	})
+	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", `{"workspace":"nobodys","module":"shop","target":"ship","arguments":[]}`), 404, "not_found", nil)
 }

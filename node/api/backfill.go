@@ -3,11 +3,12 @@ package api
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -22,8 +23,8 @@ func (s *Server) bindEach(ctx context.Context, b *fields.Object, q *scheduler.Pu
 	if err != nil {
 		return err
 	}
-	var f apitype.Definition
-	if row := reading.View.Workflow(q.Workspace, q.Plan.Module, q.Plan.Target); row == nil || json.Unmarshal(row.Definition, &f) != nil {
+	f, ok := definition.Lookup(reading.View, q.Workspace, q.Plan.Module, q.Plan.Target)
+	if !ok {
 		return s.noWorkflow(reading.View, q.Workspace, q.Plan.Module, q.Plan.Target)
 	}
 	each := &state.Each{Name: in.Argument, AtMost: in.AtMost, Index: slices.IndexFunc(f.Parameters, func(p apitype.Parameter) bool { return p.Name == in.Argument })}
@@ -32,14 +33,14 @@ func (s *Server) bindEach(ctx context.Context, b *fields.Object, q *scheduler.Pu
 		if value[0] == '{' || value[0] == '[' {
 			return invalid("each", "invalid", "the values of a backfill are texts, numbers and booleans")
 		}
-		if sub.named[in.Argument], err = wrap(value); err != nil {
+		if sub.named[in.Argument], err = bind.FromJSON(value); err != nil {
 			return err
 		}
-		bound, err := bindArguments(q.Plan.Target, f.Parameters, sub.given, sub.named)
+		bound, err := bind.Arguments(q.Plan.Target, f.Parameters, sub.given, sub.named)
 		if err != nil {
 			return err
 		}
-		each.Values = append(each.Values, string(bound[each.Index].text))
+		each.Values = append(each.Values, string(bound[each.Index].Text))
 	}
 	slices.Reverse(each.Values)
 	q.Plan.Each = each

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -11,7 +10,9 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/telemetry/notify"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -67,11 +68,11 @@ func forgotten(v *state.View, row *state.DeskRun) bool {
 
 // offers gives the definition of a workflow, if the request may start it at the desk.
 func (c scope) offers(v *state.View, workspace, module, target string) (f apitype.Definition, ok bool) {
-	row := v.Workflow(workspace, module, target)
-	if _, err := c.workspace(v, workspace); err != nil || row == nil || json.Unmarshal(row.Definition, &f) != nil {
+	f, ok = definition.Lookup(v, workspace, module, target)
+	if _, err := c.workspace(v, workspace); err != nil || !ok {
 		return f, false
 	}
-	applyLimits(f.Parameters)
+	bind.ApplyLimits(f.Parameters)
 	return f, c.by.MayStart(module, target, f.Share)
 }
 
@@ -79,9 +80,9 @@ func (c scope) offers(v *state.View, workspace, module, target string) (f apityp
 func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeskStartRequest) (*apitype.DeskStarted, error) {
 	q := &scheduler.StartAtDesk{RequestID: req.RequestID, Workspace: req.WorkspaceID,
 		Module: req.Module, Target: req.Target}
-	named := map[string]argument{}
+	named := map[string]bind.Argument{}
 	for name, text := range req.Values {
-		named[name] = parseArgument(b, "values."+name, []string{"json", string(text)})
+		named[name] = bind.Parse(b, "values."+name, []string{"json", string(text)})
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
@@ -90,7 +91,7 @@ func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request, b *fields.O
 	if err != nil {
 		return nil, err
 	}
-	arguments, err := bindArguments(q.Target, f.Parameters, nil, named)
+	arguments, err := bind.Arguments(q.Target, f.Parameters, nil, named)
 	if err != nil {
 		return nil, err
 	}

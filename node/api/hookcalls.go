@@ -8,17 +8,16 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/api/webhook"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/value/preview"
-	"github.com/coflux-mesh/coflux/node/value/render"
-	"github.com/coflux-mesh/coflux/node/value/schema"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -174,8 +173,8 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
-	arguments, err := s.bind(ctx, sub)
-	if e, ok := errors.AsType[*apitype.Error](err); ok && e.Code == scheduler.CodeBadRequest && h.Terms.Body == "" && strings.Contains(e.Message, " has no parameter ") {
+	arguments, err := s.bindSubmission(ctx, sub)
+	if e, ok := errors.AsType[*apitype.Error](err); ok && h.Terms.Body == "" && bind.IsUnknownParameter(e) {
 		e.Hint += "; with 'coflux webhooks update --body PARAMETER', one parameter gets the whole body"
 	}
 	if err != nil {
@@ -184,7 +183,7 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 	ctx, cancel = context.WithTimeout(r.Context(), replyTime/2)
 	defer cancel()
 	for _, a := range arguments {
-		if len(a.beside.References) > 0 {
+		if len(a.Extra.References) > 0 {
 			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the sender of a webhook cannot name files of the mesh", Hint: "submit the workflow with a token"}
 		}
 		value, err := s.store(ctx, a)
@@ -198,10 +197,7 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 
 // parametersOf gives those of a webhook's workflow by name, none if it is not registered.
 func parametersOf(v *state.View, h *state.Webhook) map[string]apitype.Parameter {
-	var f apitype.Definition
-	if row := v.Workflow(h.Workspace, h.Terms.Module, h.Terms.Target); row != nil {
-		_ = json.Unmarshal(row.Definition, &f) // bind says what is wrong with the workflow
-	}
+	f, _ := definition.Lookup(v, h.Workspace, h.Terms.Module, h.Terms.Target) // bindSubmission says what is wrong with the workflow
 	all := map[string]apitype.Parameter{}
 	for _, p := range f.Parameters {
 		all[p.Name] = p
@@ -209,32 +205,8 @@ func parametersOf(v *state.View, h *state.Webhook) map[string]apitype.Parameter 
 	return all
 }
 
-// formArgument is the argument for a field of a form. A form has a list as one field for each item, so a list of one item looks like any other field.
-func formArgument(p apitype.Parameter, values []string) (argument, error) {
-	var takes struct {
-		Type  any
-		Items json.RawMessage
-		AnyOf []json.RawMessage
-	}
-	_ = json.Unmarshal(p.Schema, &takes) // it may have none
-	if len(takes.AnyOf) == 2 && bytes.Contains(takes.AnyOf[1], []byte(`"null"`)) {
-		_ = json.Unmarshal(takes.AnyOf[0], &takes)
-	}
-	if len(values) == 1 && (takes.Type != "array" || strings.HasPrefix(values[0], "[")) {
-		return argument{typed: &values[0]}, nil
-	}
-	items := make([]string, len(values))
-	for i, value := range values {
-		var err error
-		if items[i], err = schema.Typed(value, string(takes.Items), ""); err != nil {
-			items[i] = render.Quoted(value) // which bind refuses if it does not fit
-		}
-	}
-	return wrap([]byte("[" + strings.Join(items, ",") + "]"))
-}
-
 // namedArguments gives the parameters what a request has for them.
-func namedArguments(t state.WebhookTerms, parameters map[string]apitype.Parameter, header http.Header, data []byte) (map[string]argument, error) {
+func namedArguments(t state.WebhookTerms, parameters map[string]apitype.Parameter, header http.Header, data []byte) (map[string]bind.Argument, error) {
 	body, err := senderOf(t).Parse(header, data)
 	if err != nil {
 		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error()}
@@ -248,15 +220,15 @@ func namedArguments(t state.WebhookTerms, parameters map[string]apitype.Paramete
 		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body is neither a JSON object nor a form, so it names no arguments",
 			Hint: "with 'coflux webhooks update --body PARAMETER', one parameter gets the whole body"}
 	}
-	named := map[string]argument{}
+	named := map[string]bind.Argument{}
 	for name, text := range values {
 		if _, taken := t.Headers[name]; taken {
 			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body has a field " + fields.Quote(name) + ", but that argument comes from a header"}
 		}
 		if body.Form != nil {
-			named[name], err = formArgument(parameters[name], body.Form[name])
+			named[name], err = bind.FromForm(parameters[name], body.Form[name])
 		} else {
-			named[name], err = wrap(text)
+			named[name], err = bind.FromJSON(text)
 		}
 		if err != nil {
 			return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body is " + err.Error()}
@@ -264,7 +236,7 @@ func namedArguments(t state.WebhookTerms, parameters map[string]apitype.Paramete
 	}
 	for parameter, name := range t.Headers {
 		if text := header.Get(name); text != "" {
-			named[parameter] = argument{typed: &text}
+			named[parameter] = bind.Typed(text)
 		}
 	}
 	return named, nil

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/value/preview"
@@ -289,7 +290,7 @@ func checkAnswer(in *state.Input, text []byte) error {
 		return nil
 	}
 	if errors.Is(err, schema.ErrBusy) {
-		return busyChecking(err)
+		return bind.BusyError(err)
 	}
 	refusal := &apitype.Error{Code: apitype.CodeValidationFailed, Message: err.Error(), Details: err.Error(), Hint: "the schema is part of what the input shows"}
 	var v *schema.Violation

@@ -6,6 +6,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 )
 
@@ -61,8 +62,7 @@ func newWorkflowDoc(v *state.View, workspace, module, target string, archived []
 		}
 		doc.Runs[p.Run] = apitype.RunBrief{ID: p.Run, CreatedAt: p.CreatedAt}
 	}
-	var f apitype.Definition
-	if row := v.Workflow(workspace, module, target); row != nil && json.Unmarshal(row.Definition, &f) == nil {
+	if f, ok := definition.Lookup(v, workspace, module, target); ok {
 		doc.Parameters, doc.Instruction = apitype.OrEmpty(f.Parameters), f.Instruction
 		doc.Configuration = &apitype.Configuration{
 			WaitFor: apitype.OrEmpty(f.WaitFor), Cache: f.Cache, Defer: f.Defer, Delay: f.Delay, Retries: f.Retries,

@@ -78,9 +78,10 @@ var renamed = map[string]string{
 
 var result = union{"Result", []any{valueResult{}, errorResult{}, lostResult{}, followedResult{}, linkedResult{}, cancelledResult{}}}
 
-// describedAs has types for the fields whose Go type does not say what clients may send.
+// describedAs has types for the fields whose Go type is less exact than the API.
 var describedAs = map[string]any{
 	"RegisterManifestsRequest.Manifests": map[string]map[string]registeredWorkflow{},
+	"Schedule.Arguments":                 []valueDoc{},
 	"PostLogsRequest.Messages":           []postedLog{},
 	"PostMetricsRequest.Entries":         []any{},
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/value/preview"
@@ -20,9 +21,9 @@ import (
 func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RepairStepRequest) (*apitype.Repaired, error) {
 	q := &scheduler.RepairStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.Step,
 		Note: req.Note, Alone: req.Alone, Repeat: req.Repeat, Check: req.Check}
-	given := map[int]argument{} // by position from 1; 0 is the result
+	given := map[int]bind.Argument{} // by position from 1; 0 is the result
 	read := func(position int, field, text string) {
-		if given[position] = parseArgument(b, field, []string{"json", text}); len(given[position].beside.References) > 0 {
+		if given[position] = bind.Parse(b, field, []string{"json", text}); len(given[position].Extra.References) > 0 {
 			b.Invalid(field, "a plain value, without files")
 		}
 	}
@@ -37,8 +38,8 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		read(0, "result", req.Result)
 	}
 	if b.Has("resultValue") {
-		a, ok := parseGiven(req.ResultValue)
-		if !ok || b.Has("result") || slices.ContainsFunc(a.beside.References, func(r state.Reference) bool { return r.Kind != "fragment" }) {
+		a, ok := bind.FromPython(req.ResultValue)
+		if !ok || b.Has("result") || slices.ContainsFunc(a.Extra.References, func(r state.Reference) bool { return r.Kind != "fragment" }) {
 			b.Invalid("resultValue", "a value as the Python client encodes it, without files or handles, in place of result")
 		}
 		given[0] = a
@@ -52,7 +53,7 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		return nil, err
 	}
 	for position, a := range given {
-		if by := PrincipalOf(r.Context()); a.runsCode() && !by.Allows(scheduler.RoleWorker) {
+		if by := PrincipalOf(r.Context()); a.RunsCode() && !by.Allows(scheduler.RoleWorker) {
 			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run any code where it is read: this needs the rights of the role worker, too, and " + by.String() + " has the role " + by.Role,
 				Hint: "give the result as JSON with 'coflux runs repair --value', or use a token with the role admin"}
 		}

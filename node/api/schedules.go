@@ -10,66 +10,19 @@ import (
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// scheduleDoc is a schedule. Times are milliseconds.
-type scheduleDoc struct {
-	Module    string              `json:"module"`
-	Target    string              `json:"target"`
-	Arguments []*valueDoc         `json:"arguments"`
-	Requires  map[string][]string `json:"requires"`
-	Cron      *string             `json:"cron"`
-	Every     *int64              `json:"every"`
-	Timezone  string              `json:"timezone"`
-	Overlap   string              `json:"overlap"`
-	CatchUp   json.RawMessage     `json:"catchUp"` // a number, or "all"
-	Jitter    int64               `json:"jitter"`
-	Priority  *int                `json:"priority"`         // of its runs; null if the workflow says it
-	Labels    map[string]string   `json:"labels,omitempty"` // of its runs
-	// Calendar is the one on whose working days it runs, and FreeDay what becomes of other due times: skip, before or after.
-	Calendar string `json:"calendar,omitempty"`
-	FreeDay  string `json:"freeDay,omitempty"`
-	// Blocked says why its calendar lets it start no further run, for example that there is none with this name.
-	Blocked string `json:"blocked,omitempty"`
-	// Declared says that it is in the code of its module.
-	Declared bool `json:"declared"`
-	Paused   bool `json:"paused"`
-	// Reason why it was paused, if no person did that.
-	Reason *string `json:"reason"`
-	// PausedAt is when it was paused, ms, and PausedBy who has done that, as far as that is known.
-	PausedAt int64  `json:"pausedAt,omitempty"`
-	PausedBy string `json:"pausedBy,omitempty"`
-	// Next is when it starts its next run, Waiting the due times whose runs start after others.
-	Next    *int64  `json:"next"`
-	Waiting []int64 `json:"waiting"`
-	// Past are the latest outcomes of due times, the newest last.
-	Past []apitype.ScheduleOutcome `json:"past"`
-	// Stranded is its latest run, if that waits for something that no node has.
-	Stranded *apitype.StrandedRun `json:"stranded"`
-	// Each says how far a backfill is, which has values instead of due times.
-	Each *eachDoc `json:"each,omitempty"`
-}
-
-// eachDoc is how far a backfill is.
-type eachDoc struct {
-	Argument string            `json:"argument"` // the name of the one that gets the values
-	Total    int               `json:"total"`    // values
-	AtMost   int               `json:"atMost"`   // runs at once
-	Running  int               `json:"running"`
-	Done     int               `json:"done"`   // values of which the run has succeeded
-	Failed   []json.RawMessage `json:"failed"` // values of which the run has failed
-}
-
-func newEachDoc(s *state.Schedule) *eachDoc {
+func newEachDoc(s *state.Schedule) *apitype.Each {
 	e := s.Plan.Each
 	if e == nil {
 		return nil
 	}
-	doc := &eachDoc{Argument: e.Name, Total: len(e.Values), AtMost: e.AtMost, Running: len(s.Runs), Failed: []json.RawMessage{}}
+	doc := &apitype.Each{Argument: e.Name, Total: len(e.Values), AtMost: e.AtMost, Running: len(s.Runs), Failed: []json.RawMessage{}}
 	for _, n := range s.Failed {
 		doc.Failed = append(doc.Failed, json.RawMessage(e.Values[n]))
 	}
@@ -78,7 +31,7 @@ func newEachDoc(s *state.Schedule) *eachDoc {
 }
 
 // schedules lists the schedules of a workspace by name, or the one that the parameter name names.
-func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apitype.SchedulesQuery) (map[string]scheduleDoc, error) {
+func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apitype.SchedulesQuery) (map[string]apitype.Schedule, error) {
 	workspace := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
@@ -86,7 +39,7 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apity
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTime)
 	defer cancel()
-	doc, why, waiting, only := map[string]scheduleDoc{}, scheduler.NewWhy(reading.View), newWaiting(reading.View, workspace), params.Name
+	doc, why, waiting, only := map[string]apitype.Schedule{}, scheduler.NewWhy(reading.View), newWaiting(reading.View, workspace), params.Name
 	for row := range reading.View.Schedules(workspace) {
 		if !row.Removed && (only == "" || only == row.Name) {
 			one := newScheduleDoc(reading.View, row, why)
@@ -97,9 +50,9 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apity
 	return doc, nil
 }
 
-func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) scheduleDoc {
+func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) apitype.Schedule {
 	p := s.Plan
-	doc := scheduleDoc{Module: p.Module, Target: p.Target, Arguments: []*valueDoc{}, Requires: apitype.Tags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: timeOrNil(p.Every),
+	doc := apitype.Schedule{Module: p.Module, Target: p.Target, Arguments: []apitype.Value{}, Requires: apitype.Tags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: timeOrNil(p.Every),
 		Timezone: cmp.Or(p.Zone, "UTC"), Overlap: p.Overlap, CatchUp: json.RawMessage(strconv.FormatInt(p.CatchUp, 10)), Jitter: p.Jitter, Priority: p.Priority, Labels: p.Labels, Declared: s.Declared, Paused: s.Paused, Reason: apitype.OrNil(s.Reason), PausedAt: s.PausedAt, PausedBy: s.PausedBy,
 		Waiting: apitype.OrEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newEachDoc(s)}
 	if p.Each != nil {
@@ -114,8 +67,9 @@ func newScheduleDoc(v *state.View, s *state.Schedule, why *scheduler.Why) schedu
 	if s.Active() && s.Due > 0 && doc.Blocked == "" {
 		doc.Next = timeOrNil(s.Due + s.Delay())
 	}
-	for i := range p.Arguments {
-		doc.Arguments = append(doc.Arguments, newValueDoc(v, &p.Arguments[i]))
+	for i := range p.Arguments { // they have no references
+		a := newValueDoc(v, &p.Arguments[i])
+		doc.Arguments = append(doc.Arguments, apitype.Value{Type: a.Type, Data: a.Data, Key: a.Key, Size: a.Size, References: []apitype.Reference{}})
 	}
 	if _, reason := why.StrandedRun(s); reason != "" {
 		doc.Stranded = &apitype.StrandedRun{RunID: s.Runs[len(s.Runs)-1], Reason: reason}
@@ -148,8 +102,8 @@ func newPutSchedule(b *fields.Object, req *apitype.UpdateScheduleRequest) *sched
 
 // putSchedule makes a schedule for a workflow that is registered, or changes one.
 func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.Object, q *scheduler.PutSchedule, req *apitype.UpdateScheduleRequest) (err error) {
-	sub := &submission{given: parseArguments(b, req.Arguments), named: map[string]argument{}}
-	maps.Copy(sub.named, parseNamed(b, req.NamedArguments))
+	sub := &submission{given: bind.ParseList(b, req.Arguments), named: map[string]bind.Argument{}}
+	maps.Copy(sub.named, bind.ParseNamed(b, req.NamedArguments))
 	if q.Create || b.Has("arguments") {
 		q.Given = append(q.Given, "Arguments")
 	}
@@ -189,12 +143,12 @@ func (s *Server) scheduledArguments(ctx context.Context, q *scheduler.PutSchedul
 		}
 		sub.Module, sub.Target = old.Plan.Module, old.Plan.Target
 	}
-	arguments, err := s.bind(ctx, sub)
+	arguments, err := s.bindSubmission(ctx, sub)
 	if err != nil {
 		return nil, err
 	}
 	for _, a := range arguments {
-		if len(a.beside.References) > 0 || a.runsCode() {
+		if len(a.Extra.References) > 0 || a.RunsCode() {
 			return nil, invalid("arguments", "invalid", "the arguments of a schedule are plain values, without handles, files and objects of other libraries")
 		}
 		v, err := s.store(ctx, a)

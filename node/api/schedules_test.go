@@ -20,7 +20,7 @@ func TestScheduleLife(t *testing.T) {
 	m.register(w, "shop", map[string]apitype.Definition{"report": {Parameters: []apitype.Parameter{{Name: "day"}}},
 		"pay": {Parameters: []apitype.Parameter{{Name: "to"}, {Name: "amount", Schema: json.RawMessage(`{"title":"a decimal number","type":["number","string"]}`)}}}})
 	this := `{"workspaceId":"` + w + `","name":"nightly"`
-	schedules := func() (doc map[string]scheduleDoc) {
+	schedules := func() (doc map[string]apitype.Schedule) {
 		t.Helper()
 		if err := json.Unmarshal(ask(s, "GET", "/topics/workspaces/"+w+"/schedules", "").Body.Bytes(), &doc); err != nil {
 			t.Fatal(err)
@@ -77,7 +77,7 @@ func TestScheduleLife(t *testing.T) {
 		t.Errorf("it is shown as %+v", e)
 	}
 	changed(t, s, "delete_schedule", `{"workspaceId":"`+w+`","name":"days"}`)
-	if diff := cmp.Diff(map[string]scheduleDoc{}, schedules()); diff != "" {
+	if diff := cmp.Diff(map[string]apitype.Schedule{}, schedules()); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -129,7 +129,7 @@ func TestSchedulesShowHowTheirRunsEnded(t *testing.T) {
 		t.Fatal(err)
 	}
 	for query, want := range map[string]string{"": "a: - - - completed b: running", "?name=a": "a: - - failed completed", "?name=b": "b: running", "?name=c": ""} {
-		var doc map[string]scheduleDoc
+		var doc map[string]apitype.Schedule
 		if err := json.Unmarshal(ask(s, "GET", "/topics/workspaces/"+w+"/schedules"+query, "").Body.Bytes(), &doc); err != nil {
 			t.Fatal(err)
 		}

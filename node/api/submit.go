@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
@@ -17,10 +17,10 @@ import (
 // workflow must be registered.
 type submission struct {
 	scheduler.SubmitRun
-	given   []argument
-	named   map[string]argument
+	given   []bind.Argument
+	named   map[string]bind.Argument
 	renewed bool // the workflow was just registered anew
-	limited bool // see applyLimits
+	limited bool // see bind.ApplyLimits
 }
 
 // submitWorkflow starts a run.
@@ -45,13 +45,13 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 	}
 	bound, done := context.WithTimeout(r.Context(), readTime) // an import may have taken all of the time before
 	defer done()
-	arguments, err := s.bind(bound, sub)
+	arguments, err := s.bindSubmission(bound, sub)
 	if err != nil {
 		return nil, err
 	}
 	by := PrincipalOf(r.Context())
 	for _, a := range arguments {
-		if a.runsCode() && !by.Allows(scheduler.RoleWorker) {
+		if a.RunsCode() && !by.Allows(scheduler.RoleWorker) {
 			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "an argument is a Python object, which can run any code where it is read: this needs the role worker, and " + by.String() + " has the role " + by.Role,
 				Hint: "give numbers, texts, lists and dicts, or use a token with the role worker"}
 		}
@@ -86,62 +86,17 @@ func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*sub
 	sub := &submission{
 		SubmitRun: scheduler.SubmitRun{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target,
 			IdempotencyKey: req.IdempotencyKey, At: req.At, Labels: req.Labels},
-		given: parseArguments(b, req.Arguments),
-		named: parseNamed(b, req.NamedArguments),
+		given: bind.ParseList(b, req.Arguments),
+		named: bind.ParseNamed(b, req.NamedArguments),
 	}
-	if sub.named == nil && slices.ContainsFunc(sub.given, argument.isTyped) { // its parameter says what it means
-		sub.named = map[string]argument{}
+	if sub.named == nil && slices.ContainsFunc(sub.given, bind.Argument.IsTyped) { // its parameter says what it means
+		sub.named = map[string]bind.Argument{}
 	}
 	sub.Options, sub.Given = definition.ParseOptions(b, req), scheduler.Given(b.Names())
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
 	return sub, nil
-}
-
-// parseArguments reads `[["json", "<text>"], ...]`, and "value" for "json" where the text is that of a givenValue.
-func parseArguments(b *fields.Object, list []apitype.Argument) (out []argument) {
-	for i, a := range list {
-		field := "arguments." + strconv.Itoa(i)
-		out = append(out, parseArgument(b, field, a))
-	}
-	return out
-}
-
-// parseNamed reads `{"name": ["json", "<text>"], ...}`.
-func parseNamed(b *fields.Object, given map[string]apitype.Argument) map[string]argument {
-	if given == nil {
-		return nil
-	}
-	out := map[string]argument{}
-	for name, a := range given {
-		out[name] = parseArgument(b, "namedArguments."+name, a)
-	}
-	return out
-}
-
-func parseArgument(b *fields.Object, field string, given []string) argument {
-	if len(given) == 2 && given[0] == "value" {
-		if a, ok := parseGiven(given[1]); ok {
-			return a
-		}
-	}
-	if len(given) == 2 && given[0] == "typed" {
-		return argument{typed: &given[1]}
-	}
-	if len(given) != 2 || given[0] != "json" {
-		b.Invalid(field, `["json", TEXT], where TEXT is the argument as JSON`)
-		return argument{}
-	}
-	a, err := wrap([]byte(given[1]))
-	switch err {
-	case nil:
-	case errTooDeep:
-		b.Reject(field, "too_deep", field+" is nested too deeply")
-	default:
-		b.Reject(field, "not_json", field+" is not JSON")
-	}
-	return a
 }
 
 // cancelExecution cancels an execution and what it called.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
@@ -222,4 +223,35 @@ func TestRerun(t *testing.T) {
 	if !strings.Contains(doc, `"1":{"executionId"`) || !strings.Contains(doc, `"2":{"executionId"`) {
 		t.Error(doc)
 	}
+}
+
+// FuzzSubmission: no body panics, and what is accepted fits the state's keys.
+func FuzzSubmission(f *testing.F) {
+	f.Add(`{"workspaceId":"W","module":"m","target":"t","arguments":[["json","1"]],"delay":5,"retries":null}`)
+	f.Add(`{"workspaceId":"W","module":"m","target":"t","arguments":[["json"]],"waitFor":[1],"requires":{"a":[true]}}`)
+	f.Add(`[]`)
+	f.Fuzz(func(t *testing.T, in string) {
+		b, err := fields.Parse([]byte(in))
+		if err != nil {
+			return
+		}
+		var req apitype.SubmitWorkflowRequest
+		b.Decode(&req)
+		sub, err := parseSubmission(b, &req)
+		if err != nil {
+			if asError(err).Code == "internal" {
+				t.Fatal(err)
+			}
+			return
+		}
+		if sub.Workspace == "" || sub.Module == "" || sub.Target == "" || sub.Delay < 0 || sub.Timeout < 0 ||
+			strings.ContainsRune(sub.Workspace+sub.Module+sub.Target+sub.IdempotencyKey, 0) {
+			t.Fatalf("accepted %+v", sub)
+		}
+		for _, a := range sub.given {
+			if !json.Valid(a.Text) {
+				t.Fatalf("argument %s", a.Text)
+			}
+		}
+	})
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -10,8 +9,10 @@ import (
 	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/api/bind"
 	"github.com/coflux-mesh/coflux/node/api/webhook"
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/code/definition"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -116,12 +117,12 @@ func checkSender(b *fields.Object, t state.WebhookTerms) {
 
 // checkTerms refuses terms with which no request could start a run.
 func (s *Server) checkTerms(v *state.View, workspace string, t state.WebhookTerms) error {
-	var f apitype.Definition
-	if row := v.Workflow(workspace, t.Module, t.Target); row == nil || json.Unmarshal(row.Definition, &f) != nil {
+	f, ok := definition.Lookup(v, workspace, t.Module, t.Target)
+	if !ok {
 		return s.noWorkflow(v, workspace, t.Module, t.Target)
 	}
 	refuse := func(message string) error {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "it is " + signature(t.Target, f.Parameters)}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "it is " + bind.Signature(t.Target, f.Parameters)}
 	}
 	given := slices.Sorted(maps.Keys(t.Headers))
 	if t.Body != "" {

@@ -112,16 +112,6 @@ func TestWebhookArguments(t *testing.T) {
 	}
 }
 
-func TestListsInForms(t *testing.T) {
-	t.Parallel()
-	const numbers, texts = `{"type":"array","items":{"type":"integer"}}`, `{"anyOf":[{"type":"array","items":{"type":"string"}},{"type":"null"}]}`
-	for _, c := range [][3]string{{numbers, "1", "[1]"}, {numbers, "1 2", "[1,2]"}, {texts, "1", `["1"]`}, {texts, "a b", `["a","b"]`}, {"", "a b", `["a","b"]`}} {
-		if a, err := formArgument(apitype.Parameter{Schema: json.RawMessage(c[0])}, strings.Fields(c[1])); err != nil || string(a.text) != c[2] {
-			t.Errorf("%s for %s: %s, %v", c[1], c[0], a.text, err)
-		}
-	}
-}
-
 // Those who know an id may be strangers to the workspace of the file.
 func TestWebhooksTakeNoFilesOfTheMesh(t *testing.T) {
 	t.Parallel()

@@ -7,39 +7,47 @@ type Schedule struct {
 	Module    string              `json:"module"`
 	Target    string              `json:"target"`
 	Arguments []Value             `json:"arguments"`
-	Requires  map[string][]string `json:"requires"` // tags
+	Requires  map[string][]string `json:"requires"`
 	Cron      *string             `json:"cron"`
 	Every     *int64              `json:"every"`
 	Timezone  string              `json:"timezone"`
-	Overlap   string              `json:"overlap"` // skip | queue | cancel | allow
+	Overlap   string              `json:"overlap"`
 	CatchUp   json.RawMessage     `json:"catchUp"` // a number, or "all"
 	Jitter    int64               `json:"jitter"`
-	Calendar  string              `json:"calendar"`
-	FreeDay   string              `json:"freeDay"`  // skip | before | after
-	Blocked   string              `json:"blocked"`  // why its calendar lets it start no further run
-	Labels    map[string]string   `json:"labels"`   // of its runs
-	Declared  bool                `json:"declared"` // in the code of its module
-	Paused    bool                `json:"paused"`
-	Reason    *string             `json:"reason"`
-	PausedAt  int64               `json:"pausedAt"` // ms; 0 if that is not known
-	PausedBy  string              `json:"pausedBy"`
-	Next      *int64              `json:"next"`
-	Waiting   []int64             `json:"waiting"`
+	Priority  *int                `json:"priority"`         // of its runs; null if the workflow says it
+	Labels    map[string]string   `json:"labels,omitempty"` // of its runs
+	// Calendar is the one on whose working days it runs, and FreeDay what becomes of other due times: skip, before or after.
+	Calendar string `json:"calendar,omitempty"`
+	FreeDay  string `json:"freeDay,omitempty"`
+	// Blocked says why its calendar lets it start no further run, for example that there is none with this name.
+	Blocked string `json:"blocked,omitempty"`
+	// Declared says that it is in the code of its module.
+	Declared bool `json:"declared"`
+	Paused   bool `json:"paused"`
+	// Reason why it was paused, if no person did that.
+	Reason *string `json:"reason"`
+	// PausedAt is when it was paused, ms, and PausedBy who has done that, as far as that is known.
+	PausedAt int64  `json:"pausedAt,omitempty"`
+	PausedBy string `json:"pausedBy,omitempty"`
+	// Next is when it starts its next run, Waiting the due times whose runs start after others.
+	Next    *int64  `json:"next"`
+	Waiting []int64 `json:"waiting"`
 	// Past are the latest outcomes of due times, the newest last.
 	Past []ScheduleOutcome `json:"past"`
 	// Stranded is its latest run, if that waits for something that no node has.
 	Stranded *StrandedRun `json:"stranded"`
-	// Each is how far a backfill is, nil for other schedules.
-	Each *Each `json:"each"`
+	// Each says how far a backfill is, which has values instead of due times.
+	Each *Each `json:"each,omitempty"`
 }
 
 // Each is how far a backfill is.
 type Each struct {
-	Argument string            `json:"argument"`
-	Total    int               `json:"total"`
+	Argument string            `json:"argument"` // the name of the one that gets the values
+	Total    int               `json:"total"`    // values
+	AtMost   int               `json:"atMost"`   // runs at once
 	Running  int               `json:"running"`
-	Done     int               `json:"done"`   // of which the run has succeeded
-	Failed   []json.RawMessage `json:"failed"` // values
+	Done     int               `json:"done"`   // values of which the run has succeeded
+	Failed   []json.RawMessage `json:"failed"` // values of which the run has failed
 }
 
 // StrandedRun is a run that cannot go on.

@@ -89,7 +89,7 @@ var may = map[string][]string{
 	// For tests.
 	"node/testkit/mutation": nil,
 	// Answers HTTP requests; bundle, environment: what a client can mend.
-	"node/api": {"node/wire", "node/value/render", "node/api/webhook", "node/storage/archive", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields"},
+	"node/api": {"node/wire", "node/value/render", "node/api/webhook", "node/storage/archive", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind"},
 	// The requests, documents and errors of the HTTP API.
 	"node/apitype": nil,
 	// Decodes JSON objects field by field.
@@ -139,6 +139,8 @@ var may = map[string][]string{
 	"node/telemetry/prom": {"consensus/state"},
 	// Sends alerts.
 	"node/telemetry/notify": {"scheduler", "node/text/escape"},
+	// Binds arguments to the parameters of workflows.
+	"node/api/bind": {"consensus/state", "node/apitype", "node/internal/fields", "node/storage/blob", "node/value/render", "node/value/schema", "scheduler"},
 	// Logins with a provider.
 	"node/api/openid":   nil,
 	"node/api/webhook":  nil,

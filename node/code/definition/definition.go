@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/value/schema"
@@ -130,4 +131,12 @@ func validParams(raw json.RawMessage) bool {
 		return false
 	}
 	return !slices.ContainsFunc(indexes, func(i int) bool { return i < 0 })
+}
+
+// Lookup returns the definition of a registered workflow. ok is false if there is none, or if it
+// cannot be decoded.
+func Lookup(v *state.View, workspace, module, target string) (d apitype.Definition, ok bool) {
+	row := v.Workflow(workspace, module, target)
+	ok = row != nil && json.Unmarshal(row.Definition, &d) == nil
+	return d, ok
 }

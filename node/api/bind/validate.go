@@ -1,4 +1,4 @@
-package api
+package bind
 
 import (
 	"encoding/json"
@@ -14,9 +14,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// misfit says what is wrong with the argument of a parameter, as in `x of f has to be true or false, not "no"`; "" if it fits. Arguments from
+// validateArgument says what is wrong with the argument of a parameter, as in `x of f has to be true or false, not "no"`; "" if it fits. Arguments from
 // Python are not checked, as Python does not check them either.
-func misfit(target string, p apitype.Parameter, given []byte) (string, error) {
+func validateArgument(target string, p apitype.Parameter, given []byte) (string, error) {
 	if len(p.Schema) == 0 || given == nil {
 		return "", nil
 	}
@@ -26,21 +26,21 @@ func misfit(target string, p apitype.Parameter, given []byte) (string, error) {
 	case err == nil:
 		return "", nil
 	case errors.Is(err, schema.ErrBusy):
-		return "", busyChecking(err)
+		return "", BusyError(err)
 	case !errors.As(err, &violation):
 		return fmt.Sprintf("%s of %s cannot be checked: %v", p.Name, target, err), nil
 	}
-	var all accepted
+	var all schemaNode
 	if err := json.Unmarshal(p.Schema, &all); err != nil {
 		return fmt.Sprintf("%s of %s: %s", p.Name, target, violation.Message), nil
 	}
-	at := place{path: p.Name, expected: all, given: given}
+	at := location{path: p.Name, expected: all, given: given}
 	if inner, ok := at.within(violation.Place); ok {
 		at = inner
 	} else {
 		violation = &schema.Violation{}
 	}
-	where, object := at.path+" of "+target, at.expected.besidesNull()
+	where, object := at.path+" of "+target, at.expected.withoutNull()
 	switch {
 	case violation.Somewhere != "":
 		return fmt.Sprintf("%s has the key %q in it, which does not fit", where, violation.Somewhere), nil
@@ -49,35 +49,35 @@ func misfit(target string, p apitype.Parameter, given []byte) (string, error) {
 	case len(violation.Missing) > 0 && len(object.Fields) > 0:
 		return fmt.Sprintf("%s is missing the field %s", where, violation.Missing[0]), nil
 	case len(violation.Misnamed) > 0 && object.Keys != nil:
-		return fmt.Sprintf("%s has the key %q, which has to be %s", where, slices.Min(violation.Misnamed), object.Keys.words()), nil
+		return fmt.Sprintf("%s has the key %q, which has to be %s", where, slices.Min(violation.Misnamed), object.Keys.describe()), nil
 	}
 	const most = 100
 	shown := strings.TrimSpace(string(at.given))
 	if len(shown) > most {
 		shown = strings.ToValidUTF8(shown[:most], "") + "..."
 	}
-	return fmt.Sprintf("%s has to be %s, not %s", where, at.expected.words(), shown), nil
+	return fmt.Sprintf("%s has to be %s, not %s", where, at.expected.describe(), shown), nil
 }
 
-// busyChecking refuses a request that could not be checked for now.
-func busyChecking(err error) *apitype.Error {
+// BusyError refuses a request that could not be checked for now.
+func BusyError(err error) *apitype.Error {
 	return &apitype.Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "try again in a second, or ask another node"}
 }
 
-// accepted is what is read of a schema to describe it. The Python package writes schemas with these keywords.
-type accepted struct {
+// schemaNode is what is read of a schema to describe it. The Python package writes schemas with these keywords.
+type schemaNode struct {
 	Title  string            `json:"title"`
 	Type   any               `json:"type"`
 	Format string            `json:"format"`
 	Enum   []json.RawMessage `json:"enum"`
-	AnyOf  []accepted        `json:"anyOf"`
-	Items  *accepted         `json:"items"`
-	Each   []accepted        `json:"prefixItems"`
+	AnyOf  []schemaNode      `json:"anyOf"`
+	Items  *schemaNode       `json:"items"`
+	Each   []schemaNode      `json:"prefixItems"`
 	// Fields of an object, of which those in Required must be there. Others are the values of other fields, or false.
-	Fields   map[string]accepted `json:"properties"`
-	Required []string            `json:"required"`
-	Others   json.RawMessage     `json:"additionalProperties"`
-	Keys     *accepted           `json:"propertyNames"`
+	Fields   map[string]schemaNode `json:"properties"`
+	Required []string              `json:"required"`
+	Others   json.RawMessage       `json:"additionalProperties"`
+	Keys     *schemaNode           `json:"propertyNames"`
 	// Limits of a number, of the length of a text, and of that of a list.
 	Least       json.Number `json:"minimum"`
 	Most        json.Number `json:"maximum"`
@@ -89,16 +89,16 @@ type accepted struct {
 	MostItems   json.Number `json:"maxItems"`
 }
 
-// place is a place in an argument, written as in Python, with what it has to be and what was given.
-type place struct {
+// location is a place in an argument, written as in Python, with what it has to be and what was given.
+type location struct {
 	path     string
-	expected accepted
+	expected schemaNode
 	given    json.RawMessage
 }
 
-// besidesNull is the part of the schema that is not about null.
-func (s accepted) besidesNull() accepted {
-	others := slices.DeleteFunc(slices.Clone(s.AnyOf), func(each accepted) bool { return each.Type == "null" })
+// withoutNull is the part of the schema that is not about null.
+func (s schemaNode) withoutNull() schemaNode {
+	others := slices.DeleteFunc(slices.Clone(s.AnyOf), func(each schemaNode) bool { return each.Type == "null" })
 	if len(others) == 1 {
 		return others[0]
 	}
@@ -106,7 +106,7 @@ func (s accepted) besidesNull() accepted {
 }
 
 // field describes a field of an object, and item one of a list.
-func (s accepted) field(name string) (field accepted) {
+func (s schemaNode) field(name string) (field schemaNode) {
 	field, known := s.Fields[name]
 	if !known {
 		_ = json.Unmarshal(s.Others, &field) // false has no words
@@ -114,7 +114,7 @@ func (s accepted) field(name string) (field accepted) {
 	return field
 }
 
-func (s accepted) item(i int) (item accepted) {
+func (s schemaNode) item(i int) (item schemaNode) {
 	switch {
 	case i < len(s.Each):
 		return s.Each[i]
@@ -125,9 +125,9 @@ func (s accepted) item(i int) (item accepted) {
 }
 
 // within follows the way to an inner place. It is not found where the schema has several alternatives.
-func (p place) within(steps []string) (place, bool) {
+func (p location) within(steps []string) (location, bool) {
 	for _, step := range steps {
-		s := p.expected.besidesNull()
+		s := p.expected.withoutNull()
 		var object map[string]json.RawMessage
 		var list []json.RawMessage
 		if json.Unmarshal(p.given, &object) == nil {
@@ -135,21 +135,21 @@ func (p place) within(steps []string) (place, bool) {
 			if _, known := s.Fields[step]; !known {
 				path = fmt.Sprintf("%s[%q]", p.path, step)
 			}
-			p = place{path, s.field(step), object[step]}
+			p = location{path, s.field(step), object[step]}
 		} else if i, err := strconv.Atoi(step); err == nil && json.Unmarshal(p.given, &list) == nil && i < len(list) {
-			p = place{fmt.Sprintf("%s[%d]", p.path, i), s.item(i), list[i]}
+			p = location{fmt.Sprintf("%s[%d]", p.path, i), s.item(i), list[i]}
 		} else {
 			return p, false
 		}
-		if p.expected.words() == anything {
+		if p.expected.describe() == anything {
 			return p, false
 		}
 	}
 	return p, true
 }
 
-// words describes the values, with their limits.
-func (s accepted) words() string {
+// describe describes the valid values, with their limits.
+func (s schemaNode) describe() string {
 	var limits []string
 	for _, l := range []struct {
 		limit json.Number
@@ -166,7 +166,7 @@ func (s accepted) words() string {
 	return s.kind() + " (" + strings.Join(limits, ", ") + ")"
 }
 
-func (s accepted) kind() string {
+func (s schemaNode) kind() string {
 	var parts []string
 	switch {
 	case s.Title != "":
@@ -178,20 +178,20 @@ func (s accepted) kind() string {
 		return either(parts)
 	case s.AnyOf != nil:
 		for _, each := range s.AnyOf {
-			if words := each.words(); !slices.Contains(parts, words) {
+			if words := each.describe(); !slices.Contains(parts, words) {
 				parts = append(parts, words)
 			}
 		}
 		return either(parts)
 	case s.Each != nil:
 		for _, each := range s.Each {
-			parts = append(parts, each.words())
+			parts = append(parts, each.describe())
 		}
 		return "a list of these: " + strings.Join(parts, "; ")
 	case len(s.Fields) > 0:
 		for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
 			part := name
-			if words := s.Fields[name].words(); words != anything {
+			if words := s.Fields[name].describe(); words != anything {
 				part += ": " + words
 			}
 			if !slices.Contains(s.Required, name) {
@@ -200,8 +200,8 @@ func (s accepted) kind() string {
 			parts = append(parts, part)
 		}
 		return "an object with these fields: " + strings.Join(parts, "; ")
-	case s.Items != nil && s.Items.words() != anything:
-		return "a list, each item " + s.Items.words()
+	case s.Items != nil && s.Items.describe() != anything:
+		return "a list, each item " + s.Items.describe()
 	}
 	kind, _ := s.Type.(string)
 	if words, ok := kinds[strings.TrimSpace(kind+" "+s.Format)]; ok {

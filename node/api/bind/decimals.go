@@ -1,4 +1,4 @@
-package api
+package bind
 
 import (
 	"bytes"
@@ -12,40 +12,40 @@ import (
 // decimalTitle is the title that the Python package gives to the schema of a Decimal.
 const decimalTitle = "a decimal number"
 
-// keepDigits puts quotes around the numbers that become a Decimal. Python reads other numbers as float, which has 15 digits for sure.
-func keepDigits(p apitype.Parameter, a argument) (argument, error) {
-	var s accepted
+// quoteDecimals puts quotes around the numbers that become a Decimal. Python reads other numbers as float, which has 15 digits for sure.
+func quoteDecimals(p apitype.Parameter, a Argument) (Argument, error) {
+	var s schemaNode
 	if a.given == nil || !strings.Contains(string(p.Schema), decimalTitle) || json.Unmarshal(p.Schema, &s) != nil {
 		return a, nil
 	}
-	d := digits{in: json.NewDecoder(bytes.NewReader(a.given)), text: a.given}
+	d := decimalQuoter{in: json.NewDecoder(bytes.NewReader(a.given)), text: a.given}
 	d.in.UseNumber()
 	if err := d.value(s); err != nil {
 		return a, err
 	}
-	return wrap(append(d.out, a.given[d.copied:]...))
+	return FromJSON(append(d.out, a.given[d.copied:]...))
 }
 
 // takesAsDecimal tells whether Python makes a Decimal of a number. Of several types, a fraction is one if it can be neither a float nor a text.
-func (s accepted) takesAsDecimal(number string) bool {
-	decimal := func(each accepted) bool { return each.Title == decimalTitle }
-	other := func(each accepted) bool { return each.Type == "number" || each.Type == "string" }
+func (s schemaNode) takesAsDecimal(number string) bool {
+	decimal := func(each schemaNode) bool { return each.Title == decimalTitle }
+	other := func(each schemaNode) bool { return each.Type == "number" || each.Type == "string" }
 	return decimal(s) || strings.ContainsAny(number, ".eE") && slices.ContainsFunc(s.AnyOf, decimal) && !slices.ContainsFunc(s.AnyOf, other)
 }
 
-// digits copies JSON text.
-type digits struct {
+// decimalQuoter copies JSON text.
+type decimalQuoter struct {
 	in        *json.Decoder
 	text, out []byte
 	copied    int // how much of the text is in out
 }
 
-func (d *digits) value(s accepted) error {
+func (d *decimalQuoter) value(s schemaNode) error {
 	token, err := d.in.Token()
 	if err != nil {
 		return err
 	}
-	s = s.besidesNull()
+	s = s.withoutNull()
 	switch token := token.(type) {
 	case json.Number:
 		if s.takesAsDecimal(token.String()) {

@@ -1,9 +1,9 @@
-package api
+// Package bind parses the arguments of a workflow, validates them against its parameters, and converts
+// them to the form that executors read.
+package bind
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,44 +17,18 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// bind gives the arguments in the order of the workflow's parameters. Those that do not fit are refused before there is a run. A definition
-// of the local replica may be an old one, so a refusal needs the newest.
-func (s *Server) bind(ctx context.Context, sub *submission) ([]argument, error) {
-	for _, stale := range []bool{!sub.renewed, false} {
-		reading, err := s.State.Read(ctx, stale)
-		if err != nil {
-			return nil, err
-		}
-		var f apitype.Definition
-		row := reading.View.Workflow(sub.Workspace, sub.Module, sub.Target)
-		known := row != nil && json.Unmarshal(row.Definition, &f) == nil
-		if !known && sub.named == nil {
-			return sub.given, nil // whether it may start is decided elsewhere
-		}
-		if !known && !stale {
-			return nil, s.noWorkflow(reading.View, sub.Workspace, sub.Module, sub.Target)
-		}
-		if sub.limited {
-			applyLimits(f.Parameters)
-		}
-		bound, err := bindArguments(sub.Target, f.Parameters, sub.given, sub.named)
-		if known && err == nil || !stale {
-			return bound, err
-		}
-	}
-	return nil, nil
-}
-
-// applyLimits makes the limits in annotations refuse arguments. They do so only at the desk and for webhooks.
-func applyLimits(parameters []apitype.Parameter) {
+// ApplyLimits makes the limits in annotations refuse arguments. They do so only at the desk and for webhooks.
+func ApplyLimits(parameters []apitype.Parameter) {
 	for i := range parameters {
 		parameters[i].Schema = schema.Limited(parameters[i].Schema)
 	}
 }
 
-func bindArguments(target string, parameters []apitype.Parameter, given []argument, named map[string]argument) ([]argument, error) {
+// Arguments validates positional and named arguments, and returns them in the order of the
+// parameters of the workflow target.
+func Arguments(target string, parameters []apitype.Parameter, given []Argument, named map[string]Argument) ([]Argument, error) {
 	refuse := func(field, reason, message string) error {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "it is " + signature(target, parameters), Details: map[string]string{field: reason}}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "it is " + Signature(target, parameters), Details: map[string]string{field: reason}}
 	}
 	if len(given) > len(parameters) {
 		return nil, refuse("arguments", "too_many", tooMany(target, len(parameters), len(given)))
@@ -90,20 +64,20 @@ func bindArguments(target string, parameters []apitype.Parameter, given []argume
 			continue
 		}
 		var err error
-		if a.isTyped() {
-			if a, err = typedArgument(p, *a.typed); errors.Is(err, schema.ErrBusy) {
-				return nil, busyChecking(err)
+		if a.IsTyped() {
+			if a, err = parseTyped(p, *a.typed); errors.Is(err, schema.ErrBusy) {
+				return nil, BusyError(err)
 			}
 			if err != nil {
 				return nil, refuse(field, "not_json", fmt.Sprintf("%s of %s: %v", p.Name, target, err))
 			}
 		}
-		if wrong, err := misfit(target, p, a.given); err != nil {
+		if wrong, err := validateArgument(target, p, a.given); err != nil {
 			return nil, err
 		} else if wrong != "" {
 			return nil, refuse(field, "invalid", "the argument "+wrong)
 		}
-		if a, err = keepDigits(p, a); err != nil {
+		if a, err = quoteDecimals(p, a); err != nil {
 			return nil, err
 		}
 		if a, err = withFiles(p, a); err != nil {
@@ -121,10 +95,10 @@ func bindArguments(target string, parameters []apitype.Parameter, given []argume
 		switch {
 		case ok:
 		case p.Default == nil:
-			a = argument{text: []byte(`{"type":"default"}`)} // the Python package knows it
+			a = Argument{Text: []byte(`{"type":"default"}`)} // the Python package knows it
 		default:
 			var err error
-			if a, err = wrap([]byte(*p.Default)); err != nil {
+			if a, err = FromJSON([]byte(*p.Default)); err != nil {
 				return nil, fmt.Errorf("the default of %s: %w", p.Name, err)
 			}
 		}
@@ -143,24 +117,24 @@ func tooMany(target string, takes, given int) string {
 	return fmt.Sprintf("%s takes %d arguments, and %d were given", target, takes, given)
 }
 
-// typedArgument is the argument that was typed on a command line for a parameter.
-func typedArgument(p apitype.Parameter, typed string) (argument, error) {
+// parseTyped is the argument that was typed on a command line for a parameter.
+func parseTyped(p apitype.Parameter, typed string) (Argument, error) {
 	annotation := ""
 	if p.Annotation != nil {
 		annotation = *p.Annotation
 	}
 	text, err := schema.Typed(typed, string(p.Schema), annotation)
 	if err != nil {
-		return argument{}, err
+		return Argument{}, err
 	}
-	return wrap([]byte(text))
+	return FromJSON([]byte(text))
 }
 
 // constants of JSON in Python.
 var constants = map[string]string{"null": "None", "true": "True", "false": "False"}
 
-// signature shows a workflow as Python would.
-func signature(target string, parameters []apitype.Parameter) string {
+// Signature shows a workflow as Python would.
+func Signature(target string, parameters []apitype.Parameter) string {
 	var list []string
 	for _, p := range parameters {
 		text := p.Name
@@ -176,4 +150,10 @@ func signature(target string, parameters []apitype.Parameter) string {
 		list = append(list, text)
 	}
 	return target + "(" + strings.Join(list, ", ") + ")"
+}
+
+// IsUnknownParameter reports whether [Arguments] has refused a name that no parameter has.
+func IsUnknownParameter(e *apitype.Error) bool {
+	details, _ := e.Details.(map[string]string)
+	return slices.Contains(slices.Collect(maps.Values(details)), "unknown")
 }

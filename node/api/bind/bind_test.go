@@ -1,4 +1,4 @@
-package api
+package bind
 
 import (
 	"encoding/json"
@@ -6,14 +6,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 func TestArgumentsAreBoundToParameters(t *testing.T) {
 	t.Parallel()
-	item, path := apitype.Parameter{Name: "item", Annotation: ptr("int")}, apitype.Parameter{Name: "path", Optional: true}
-	who, note := apitype.Parameter{Name: "who", Default: ptr(`{"a":1}`)}, apitype.Parameter{Name: "note", Default: ptr(`"x"`)}
+	item, path := apitype.Parameter{Name: "item", Annotation: new("int")}, apitype.Parameter{Name: "path", Optional: true}
+	who, note := apitype.Parameter{Name: "who", Default: new(`{"a":1}`)}, apitype.Parameter{Name: "note", Default: new(`"x"`)}
 	for _, c := range []struct {
 		parameters []apitype.Parameter
 		given      string
@@ -33,18 +32,18 @@ func TestArgumentsAreBoundToParameters(t *testing.T) {
 		{[]apitype.Parameter{item, who}, "7", "whom=1", `ship has no parameter "whom"`},
 		{[]apitype.Parameter{item, who}, "7", "item=1", "the argument item of ship was given twice"},
 	} {
-		var given []argument
+		var given []Argument
 		for _, text := range strings.Fields(c.given) {
-			given = append(given, argument{text: []byte(text)})
+			given = append(given, Argument{Text: []byte(text)})
 		}
-		named := map[string]argument{}
+		named := map[string]Argument{}
 		if name, text, ok := strings.Cut(c.named, "="); ok {
-			named[name] = argument{text: []byte(text)}
+			named[name] = Argument{Text: []byte(text)}
 		}
-		bound, err := bindArguments("ship", c.parameters, given, named)
+		bound, err := Arguments("ship", c.parameters, given, named)
 		var texts []string
 		for _, a := range bound {
-			texts = append(texts, string(a.text))
+			texts = append(texts, string(a.Text))
 		}
 		got := strings.Join(texts, " ")
 		var refused *apitype.Error
@@ -88,13 +87,13 @@ func TestArgumentsThatDoNotFitAreRefused(t *testing.T) {
 		{`{"title":"a path","type":"string"}`, `{"a":1}`, `a path, not {"a":1}`},
 		{``, `"x"`, ""},
 	} {
-		a, err := wrap([]byte(c.given))
+		a, err := FromJSON([]byte(c.given))
 		if err != nil {
 			t.Fatal(err)
 		}
 		parameters := []apitype.Parameter{{Name: "x", Schema: json.RawMessage(c.schema)}}
-		_, placed := bindArguments("f", parameters, []argument{a}, nil)
-		_, byName := bindArguments("f", parameters, nil, map[string]argument{"x": a})
+		_, placed := Arguments("f", parameters, []Argument{a}, nil)
+		_, byName := Arguments("f", parameters, nil, map[string]Argument{"x": a})
 		for _, err := range []error{placed, byName} {
 			var refused *apitype.Error
 			got := ""
@@ -105,57 +104,10 @@ func TestArgumentsThatDoNotFitAreRefused(t *testing.T) {
 				t.Errorf("%s for %s: %q, not %q", c.given, c.schema, got, c.want)
 			}
 		}
-		if _, err := bindArguments("f", parameters, []argument{{text: []byte(c.given)}}, nil); err != nil {
+		if _, err := Arguments("f", parameters, []Argument{{Text: []byte(c.given)}}, nil); err != nil {
 			t.Errorf("an argument from Python was checked: %v", err)
 		}
 	}
-}
-
-func TestNamedArgumentsAreSubmitted(t *testing.T) {
-	t.Parallel()
-	m := newMemory(t)
-	s, w := m.server(nil)
-	m.register(w, "shop", map[string]apitype.Definition{"ship": {Parameters: []apitype.Parameter{{Name: "item"}, {Name: "who", Default: ptr("null")}}}})
-	body := map[string]any{"workspaceId": w, "module": "shop", "target": "ship", "arguments": [][]string{{"json", "7"}},
-		"namedArguments": map[string][]string{"who": {"json", `"Joe"`}}}
-	got := submit(t, s, body)
-	if step := m.store.View().Step(state.StepID{Run: got.RunID, Number: 1}); len(step.Arguments) != 2 || string(step.Arguments[1].Data) != `"Joe"` {
-		t.Errorf("%+v", step.Arguments)
-	}
-	body["arguments"] = [][]string{}
-	text, err := json.Marshal(body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if w := ask(s, "POST", "/api/submit_workflow", string(text)); w.Code != 400 || !strings.Contains(w.Body.String(), `"hint":"it is ship(item, who = None)"`) {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
-}
-
-// A submission as a command line sends it: the workspace by its name, and arguments as they were typed.
-func TestTypedArgumentsAreSubmitted(t *testing.T) {
-	t.Parallel()
-	m := newMemory(t)
-	s, w := m.server(nil)
-	text := "str"
-	m.register(w, "shop", map[string]apitype.Definition{"ship": {Parameters: []apitype.Parameter{{Name: "item", Schema: json.RawMessage(`{"type":"integer"}`)}, {Name: "who", Annotation: &text}}}})
-	body := map[string]any{"workspace": m.store.View().Workspace(w).Name, "module": "shop", "target": "ship",
-		"arguments": [][]string{{"typed", "7"}}, "namedArguments": map[string][]string{"who": {"typed", "42"}}}
-	got := submit(t, s, body)
-	if step := m.store.View().Step(state.StepID{Run: got.RunID, Number: 1}); len(step.Arguments) != 2 || string(step.Arguments[0].Data) != "7" || string(step.Arguments[1].Data) != `"42"` {
-		t.Errorf("%+v", step.Arguments)
-	}
-	for change, want := range map[string]string{"seven": "has to be", "[7": "not_json"} {
-		body["arguments"] = [][]string{{"typed", change}}
-		text, err := json.Marshal(body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if w := ask(s, "POST", "/api/submit_workflow", string(text)); w.Code != 400 || !strings.Contains(w.Body.String(), want) {
-			t.Errorf("%s: %d %s", change, w.Code, w.Body)
-		}
-	}
-	checkRefusal(t, ask(s, "POST", "/api/submit_workflow", `{"workspace":"nobodys","module":"shop","target":"ship","arguments":[]}`), 404, "not_found", nil)
 }
 
 // A number that becomes a Decimal keeps its digits; others stay numbers.
@@ -177,12 +129,12 @@ func TestDecimalsKeepTheirDigits(t *testing.T) {
 		{`{"properties":{"price":{"title":"a decimal number"}}}`, `{"price":1.50,"n":2.0}`, `{"type":"dict","items":["price","1.50","n",2.0]}`},
 		{`{"type":"object","additionalProperties":` + price + `}`, `{"a":1.50}`, `{"type":"dict","items":["a","1.50"]}`},
 	} {
-		a, err := wrap([]byte(c.given))
+		a, err := FromJSON([]byte(c.given))
 		if err != nil {
 			t.Fatal(err)
 		}
-		bound, err := bindArguments("f", []apitype.Parameter{{Name: "x", Schema: json.RawMessage(c.schema)}}, []argument{a}, nil)
-		if err != nil || string(bound[0].text) != c.want {
+		bound, err := Arguments("f", []apitype.Parameter{{Name: "x", Schema: json.RawMessage(c.schema)}}, []Argument{a}, nil)
+		if err != nil || string(bound[0].Text) != c.want {
 			t.Errorf("%s for %s: %+v %v", c.given, c.schema, bound, err)
 		}
 	}

@@ -1,0 +1,32 @@
+package bind
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+)
+
+// withFiles makes references of the files in the argument of a parameter that takes some.
+func withFiles(p apitype.Parameter, a Argument) (Argument, error) {
+	if a.given == nil || !p.TakesFiles() {
+		return a, nil
+	}
+	w := wrapper{in: a.given, files: true}
+	var out bytes.Buffer
+	err := w.value(&out, 0)
+	return Argument{given: a.given, Text: out.Bytes(), Extra: state.Value{References: w.references}}, err
+}
+
+// file writes a reference in place of an object that is a client.File, and tells whether it is one.
+func (w *wrapper) file(out *bytes.Buffer, members []member) bool {
+	var id string
+	if !w.files || len(members) != 1 || members[0].name != "asset" || json.Unmarshal(members[0].value, &id) != nil {
+		return false
+	}
+	fmt.Fprintf(out, `{"type":"ref","index":%d}`, len(w.references))
+	w.references = append(w.references, state.Reference{Kind: state.KindAsset, ID: id})
+	return true
+}

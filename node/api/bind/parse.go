@@ -1,0 +1,83 @@
+package bind
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
+	"github.com/coflux-mesh/coflux/node/value/render"
+	"github.com/coflux-mesh/coflux/node/value/schema"
+)
+
+// ParseList reads `[["json", "<text>"], ...]`, and "value" for "json" where the text is that of a pythonValue.
+func ParseList(b *fields.Object, list []apitype.Argument) (out []Argument) {
+	for i, a := range list {
+		field := "arguments." + strconv.Itoa(i)
+		out = append(out, Parse(b, field, a))
+	}
+	return out
+}
+
+// ParseNamed reads `{"name": ["json", "<text>"], ...}`.
+func ParseNamed(b *fields.Object, given map[string]apitype.Argument) map[string]Argument {
+	if given == nil {
+		return nil
+	}
+	out := map[string]Argument{}
+	for name, a := range given {
+		out[name] = Parse(b, "namedArguments."+name, a)
+	}
+	return out
+}
+
+// Parse decodes one argument, and records a problem with it in b under the name field.
+func Parse(b *fields.Object, field string, given []string) Argument {
+	if len(given) == 2 && given[0] == "value" {
+		if a, ok := FromPython(given[1]); ok {
+			return a
+		}
+	}
+	if len(given) == 2 && given[0] == "typed" {
+		return Argument{typed: &given[1]}
+	}
+	if len(given) != 2 || given[0] != "json" {
+		b.Invalid(field, `["json", TEXT], where TEXT is the argument as JSON`)
+		return Argument{}
+	}
+	a, err := FromJSON([]byte(given[1]))
+	switch err {
+	case nil:
+	case errTooDeep:
+		b.Reject(field, "too_deep", field+" is nested too deeply")
+	default:
+		b.Reject(field, "not_json", field+" is not JSON")
+	}
+	return a
+}
+
+// FromForm is the argument for a field of a form. A form has a list as one field for each item, so a list of one item looks like any other field.
+func FromForm(p apitype.Parameter, values []string) (Argument, error) {
+	var takes struct {
+		Type  any
+		Items json.RawMessage
+		AnyOf []json.RawMessage
+	}
+	_ = json.Unmarshal(p.Schema, &takes) // it may have none
+	if len(takes.AnyOf) == 2 && bytes.Contains(takes.AnyOf[1], []byte(`"null"`)) {
+		_ = json.Unmarshal(takes.AnyOf[0], &takes)
+	}
+	if len(values) == 1 && (takes.Type != "array" || strings.HasPrefix(values[0], "[")) {
+		return Argument{typed: &values[0]}, nil
+	}
+	items := make([]string, len(values))
+	for i, value := range values {
+		var err error
+		if items[i], err = schema.Typed(value, string(takes.Items), ""); err != nil {
+			items[i] = render.Quoted(value) // which bind refuses if it does not fit
+		}
+	}
+	return FromJSON([]byte("[" + strings.Join(items, ",") + "]"))
+}

@@ -1,0 +1,69 @@
+package bind
+
+import (
+	"encoding/json"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/storage/blob"
+)
+
+// pythonValue is a value as documents show it, with what they leave out. The client in the Python package sends arguments in this form,
+// so that they arrive as they do between tasks. Bytes are stored as blobs before.
+//
+// An exact form is a pickle, and so are some fragments: a client that may send them may run code on the nodes.
+type pythonValue struct {
+	Data       json.RawMessage   `json:"data"`         // in the form of executors, unless it is in a blob
+	Key        string            `json:"key"`          // of that blob
+	Size       int64             `json:"size"`         // of that blob, bytes
+	Exact      string            `json:"exact"`        // see state.Value
+	CacheKey   string            `json:"cacheKey"`     // state.Value.Key
+	Canonical  string            `json:"canonicalKey"` // state.Value.Canonical
+	References []pythonReference `json:"references"`
+}
+
+type pythonReference struct {
+	Type        string          `json:"type"` // execution | input | asset | fragment
+	ExecutionID string          `json:"executionId"`
+	Module      string          `json:"module"`
+	Target      string          `json:"target"`
+	InputID     string          `json:"inputId"`
+	AssetID     string          `json:"assetId"`
+	Format      string          `json:"format"`
+	BlobKey     string          `json:"blobKey"`
+	Size        int64           `json:"size"`
+	Metadata    json.RawMessage `json:"metadata"`
+}
+
+// maxMetadata bounds, in bytes, each thing that is said about a value beside its JSON.
+const maxMetadata = 4 << 10
+
+// FromPython reads the text of a givenValue.
+func FromPython(text string) (Argument, bool) {
+	var in pythonValue
+	if json.Unmarshal([]byte(text), &in) != nil || (in.Data == nil) == (in.Key == "") || in.Key != "" && blob.CheckKey(in.Key) != nil ||
+		len(in.Exact) > maxMetadata || len(in.CacheKey) > 64 || len(in.Canonical) > 64 || in.Size < 0 {
+		return Argument{}, false
+	}
+	out := Argument{Text: in.Data, Key: in.CacheKey, Extra: state.Value{BlobKey: in.Key, Size: in.Size, Exact: in.Exact, Canonical: in.Canonical}}
+	for _, r := range in.References {
+		ref := state.Reference{Kind: r.Type}
+		switch r.Type {
+		case "fragment":
+			if blob.CheckKey(r.BlobKey) != nil || len(r.Metadata) > maxMetadata || len(r.Format) > maxMetadata || r.Size < 0 {
+				return Argument{}, false
+			}
+			ref.Format, ref.BlobKey, ref.Size, ref.Metadata = r.Format, r.BlobKey, r.Size, r.Metadata
+		case state.KindExecution:
+			ref.ID, ref.Module, ref.Target = r.ExecutionID, r.Module, r.Target
+		case state.KindInput:
+			ref.ID = r.InputID
+		case state.KindAsset:
+			ref.ID = r.AssetID
+		}
+		if ref.ID == "" && ref.BlobKey == "" {
+			return Argument{}, false
+		}
+		out.Extra.References = append(out.Extra.References, ref)
+	}
+	return out, true
+}
