@@ -140,9 +140,6 @@ func (n *note) answered(a scheduler.Answer) {
 	n.about("workspaceId", a.WorkspaceID)
 }
 
-// maxAudit bounds an answer.
-const maxAudit = 10_000
-
 // auditLog gives what the nodes have noted, the oldest first.
 func (s *Server) auditLog(w http.ResponseWriter, r *http.Request, params *apitype.AuditQuery) (*apitype.Audit, error) {
 	entries, missing := s.Nodes.AuditLog(r.Context(), audit.Query{Since: params.Since, Who: params.Who, Limit: int(params.Limit)})

@@ -9,12 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-const (
-	// mostDue is how many due times are given for each schedule.
-	mostDue = 200
-	// mostDueHours is how far ahead can be looked.
-	mostDueHours = 31 * 24
-)
+// mostDue is how many due times are given for each schedule.
+const mostDue = 200
 
 // aheadDoc is what starts by itself until a moment. Times are milliseconds.
 type aheadDoc struct {

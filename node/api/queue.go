@@ -9,9 +9,6 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxQueue is how many executions the queue document shows; the header Coflux-Left-Off says how many more there are.
-const maxQueue = 10_000
-
 func (s *Server) queue(w http.ResponseWriter, r *http.Request, params *apitype.QueueQuery) (map[string]apitype.Queued, error) {
 	workspace := r.PathValue("workspace")
 	reading, err := s.readWorkspace(w, r, workspace)

@@ -185,9 +185,6 @@ func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request, req *apityp
 	return &apitype.RunScheduleResponse{RunID: answer.RunID}, nil
 }
 
-// maxTimes is how many due times are shown at once.
-const maxTimes = 1000
-
 // scheduleTimes gives the next due times of a schedule as texts in its time zone.
 func (s *Server) scheduleTimes(w http.ResponseWriter, r *http.Request, params *apitype.ScheduleTimesQuery) (*apitype.ScheduleTimes, error) {
 	reading, err := s.readWorkspace(w, r, params.WorkspaceID)
