@@ -65,7 +65,7 @@ if TYPE_CHECKING:
     from coflux._triggers import new_files as new_files
     from coflux._triggers import trigger as trigger
 else:
-    # What these import would cost every process many milliseconds, so they are imported when they are first used.
+    # These are slow to import, so they are loaded on first use.
     _LAZY = {
         "Asset": "_assets",
         "AssetEntry": "_assets",

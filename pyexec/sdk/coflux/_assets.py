@@ -1,4 +1,4 @@
-"""Files that are kept and passed on."""
+"""Assets: immutable sets of files that are stored in the mesh."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ Entries: TypeAlias = "str | Path | Sequence[str | Path] | Asset | Mapping[str, s
 
 
 class AssetMetadata(NamedTuple):
-    """What is known of an asset without reading its list of files.
+    """A summary of an asset.
 
     name: the name that it was given, or None.
     total_count: the number of files.
-    total_size: their size together, in bytes.
+    total_size: their total size, in bytes.
     """
 
     name: str | None
@@ -33,7 +33,7 @@ class AssetEntry(NamedTuple):
     path: its path in the asset, with forward slashes.
     blob_key: the SHA-256 of its content.
     size: its size in bytes.
-    metadata: its media type, under "type", where the name of the file tells it.
+    metadata: its media type, under "type", if the file name reveals it.
     """
 
     path: str
@@ -42,7 +42,7 @@ class AssetEntry(NamedTuple):
     metadata: dict[str, Any]
 
     def restore(self, *, at: str | Path | None = None) -> Path:
-        """Writes the file and returns where it is.
+        """Writes the file and returns its path.
 
         at: the directory; by default, the current one.
         """
@@ -50,9 +50,12 @@ class AssetEntry(NamedTuple):
 
 
 class Asset:
-    """A set of files that does not change. It can be passed to other calls and returned. `asset[path]` is one of its entries."""
+    """An immutable set of files.
 
-    # Where a trigger has found its one file. It is no part of the asset, and so of no cache key.
+    It can be passed to other calls and returned. `asset[path]` is one of its entries.
+    """
+
+    # Where a trigger found the file. It is not part of the asset, so it does not affect cache keys.
     _origin: str | None = None
 
     def __init__(self, asset_id: str, metadata: AssetMetadata) -> None:
@@ -76,9 +79,10 @@ class Asset:
         return list(self._fetched().values())
 
     def restore(self, *, match: str | None = None, at: str | Path | None = None) -> dict[str, Path]:
-        """Writes the files, and returns where each one is, by its path in the asset.
+        """Writes the files, and returns their local paths, keyed by their paths in the asset.
 
-        match: only files whose path fits this pattern, with `*`, `?` and `[...]`. A `*` fits slashes, too.
+        match: only files whose path matches this pattern, with `*`, `?` and `[...]`. A `*` matches
+            slashes, too.
         at: the directory; by default, the current one.
         """
         return _restore([entry for entry in self.entries if _matches(entry.path, match)], at)
@@ -116,13 +120,14 @@ def asset(
     match: str | None = None,
     name: str | None = None,
 ) -> Asset:
-    """Keeps files, and returns the asset that names them.
+    """Stores files and returns them as an asset.
 
-    entries: a path or several, relative to the directory; another Asset; or a dict from paths in the asset to files, assets or entries of
-        assets. None means all files below the directory.
+    entries: a path or several, relative to the directory; another Asset; or a dict from paths in
+        the asset to files, assets or entries of assets. None means all files below the directory.
     at: the directory; by default, the current one.
-    match: only files whose path in the asset fits this pattern, with `*`, `?` and `[...]`. A `*` fits slashes, too.
-    name: a name to show.
+    match: only files whose path in the asset matches this pattern, with `*`, `?` and `[...]`. A `*`
+        matches slashes, too.
+    name: a display name.
     """
     context = _context.current()
     if at is not None and isinstance(entries, Mapping):
@@ -131,7 +136,7 @@ def asset(
     if not files and not reused:
         raise ValueError("No files found to create asset")
     kept: dict[str, list[Any]] = {path: [entry.blob_key, entry.size, entry.metadata] for path, entry in reused.items()}
-    # The uploads are all under way before the first reply is awaited.
+    # Start all uploads before waiting for the first reply.
     uploads = {path: context.start("upload_blob", {"source_path": str(file.absolute())}) for path, file in files.items()}
     for path, number in uploads.items():
         kept[path] = [context.finish(number)["blob_key"], files[path].stat().st_size, _type(path)]
@@ -143,7 +148,7 @@ def asset(
 
 
 def _restore(entries: Sequence[AssetEntry], at: str | Path | None) -> dict[str, Path]:
-    """Writes files below the directory; all of them are under way before the first is waited for."""
+    """Downloads the files concurrently into the directory."""
     context = _context.current()
     base = Path.cwd() if at is None else Path(at)
     targets = [Path(os.path.abspath(base / _checked(entry.path))) for entry in entries]
@@ -159,7 +164,7 @@ def _restore(entries: Sequence[AssetEntry], at: str | Path | None) -> dict[str, 
 def _collect(
     entries: Entries, base: Path, match: str | None
 ) -> tuple[dict[str, Path], dict[str, AssetEntry]]:
-    """Files to upload and entries to use again, by their path in the asset."""
+    """Returns the files to upload and the entries to reuse, by their path in the asset."""
     if isinstance(entries, Asset):
         return {}, {entry.path: entry for entry in entries.entries if _matches(entry.path, match)}
     if isinstance(entries, Mapping):
@@ -202,13 +207,13 @@ def _collect_named(entries: Mapping[str, Any], match: str | None) -> tuple[dict[
 
 
 def _inside(base: Path, path: str | Path) -> str:
-    """The path relative to the base; a file that lies elsewhere is known by its name."""
+    """Returns the path relative to base, or only the file name for a file outside of it."""
     relative = os.path.relpath(os.path.abspath(base / path), os.path.abspath(base))
     return Path(path).name if relative.startswith("..") else Path(relative).as_posix()
 
 
 def _checked(path: str) -> str:
-    """The path in its plain form; one that leads out of the asset is refused."""
+    """Normalizes a path, and raises ValueError if it escapes the asset."""
     plain = PurePosixPath(path)
     if plain.is_absolute() or ".." in plain.parts or str(plain) == ".":
         raise ValueError(f"{path!r} is not a path in an asset: it must be relative and must not lead out of it")

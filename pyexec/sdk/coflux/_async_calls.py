@@ -1,4 +1,4 @@
-"""What the code that calls an async target does with it. Python itself does not ask: its own calls always make a coroutine."""
+"""Inspects the call site of an async target to decide whether it expects a coroutine or a value."""
 
 from __future__ import annotations
 
@@ -11,18 +11,20 @@ if TYPE_CHECKING:
 
 
 def passes_to_asyncio(frame: FrameType) -> bool:
-    """Whether the frame is at a call whose value goes to a function of asyncio, as in asyncio.run(main())."""
+    """Reports whether the current call's result is passed to asyncio, as in asyncio.run(main())."""
     if not {"run", "run_until_complete"} & {*frame.f_code.co_names, *frame.f_code.co_varnames}:
         return False
     import dis
 
     code = [each for each in dis.get_instructions(frame.f_code) if each.opname != "CACHE"]
     call = next((place for place, each in enumerate(code) if each.offset == frame.f_lasti), len(code))
-    after = (each.opname for each in code[call + 1 :] if not each.opname.startswith(("LOAD_", "KW_NAMES", "PRECALL")))  # other arguments
+    # Other arguments.
+    after = (each.opname for each in code[call + 1 :] if not each.opname.startswith(("LOAD_", "KW_NAMES", "PRECALL")))
     if not next(after, "").startswith("CALL"):
         return False
     pushed = 0
-    while pushed != 1 and call >= 0:  # back to where the function of that call was loaded
+    # Walk back to where the outer call's function was loaded.
+    while pushed != 1 and call >= 0:
         pushed += dis.stack_effect(code[call].opcode, code[call].arg, jump=False)
         call -= 1
     module = getattr(_loaded(frame, code[: call + 1]), "__module__", None) or ""
@@ -30,7 +32,7 @@ def passes_to_asyncio(frame: FrameType) -> bool:
 
 
 def _loaded(frame: FrameType, code: list[Instruction]) -> Any:
-    """What the last instructions have put on the stack: a name, or an attribute of one."""
+    """Evaluates the name or attribute that the last instructions pushed onto the stack."""
     attributes: list[str] = []
     while code:
         last = code.pop()
@@ -45,8 +47,9 @@ def _loaded(frame: FrameType, code: list[Instruction]) -> Any:
 
 
 def is_sync_caller(frame: FrameType | None, call: CodeType) -> bool:
-    """Whether the function that the code calls is not async, although an event loop runs: so it cannot await anything."""
-    while frame is not None and not frame.f_code.co_flags & 0x280:  # inspect.CO_COROUTINE | CO_ASYNC_GENERATOR
+    """Reports whether no async function is on the stack between frame and the code object call."""
+    # inspect.CO_COROUTINE | CO_ASYNC_GENERATOR.
+    while frame is not None and not frame.f_code.co_flags & 0x280:
         if frame.f_code is call:
             return True
         frame = frame.f_back

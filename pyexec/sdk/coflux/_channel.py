@@ -1,4 +1,4 @@
-"""The pipe to the engine: the one file that touches it."""
+"""The pipe to the engine. No other module touches it."""
 
 from __future__ import annotations
 
@@ -21,25 +21,25 @@ if TYPE_CHECKING:
 
 
 class RequestFailed(Exception):
-    """The engine refused a request."""
+    """The engine rejected a request."""
 
     def __init__(self, code: str, message: str) -> None:
         super().__init__(f"{code}: {message}")
 
 
 class Disconnected(RuntimeError):
-    """The engine has closed the stream: it has no answers any more."""
+    """The engine has closed the pipe."""
 
     def __init__(self) -> None:
         super().__init__("Connection closed while waiting for response")
 
 
 class Channel:
-    """Sends whole lines and matches replies by id; any thread may use it.
+    """Sends whole lines and matches replies by id. It is thread-safe.
 
-    A sender holds _write for one line. A finaliser or a signal handler may want to send in the middle of that, on the same
-    thread; its lines wait in _later. Of the threads that wait for replies one reads and wakes the others after each
-    line; _state guards what they share.
+    A sender holds _write for one line. A finalizer or signal handler may send in the middle of that
+    on the same thread; its lines are queued in _deferred. One of the threads that wait for replies
+    reads, and wakes the others after each line. _state guards their shared state.
     """
 
     def __init__(self, read_fd: int, write_fd: int) -> None:
@@ -52,18 +52,21 @@ class Channel:
         self._reading = False
         self._waiters: list[LockType] = []
         self._replies: dict[Any, dict[str, Any]] = {}
-        self._callbacks: dict[int, list[Callable[[], None]]] = {}  # by request: what the reader calls when the reply is there
-        self._has_reader_thread = False  # a thread of our own reads or sleeps until none of them is left
+        # Called when a request's reply arrives.
+        self._callbacks: dict[int, list[Callable[[], None]]] = {}
+        self._has_reader_thread = False  # a background thread reads until no callbacks remain
         self._last = 0
-        self._answered = 0  # how many requests were
-        self.on_notification: Callable[[str, dict[str, Any]], None] | None = None  # takes messages that answer nothing
+        self._answered = 0  # number of replies received
+        # Handles messages without an id.
+        self.on_notification: Callable[[str, dict[str, Any]], None] | None = None
         self.pid = os.getpid()
 
     @classmethod
     def from_environment(cls) -> Channel:
-        """The descriptors named by COFLUX_PROTOCOL_FD as "read,write", else stdin and stdout.
+        """Opens the descriptors in COFLUX_PROTOCOL_FD ("read,write"), or else stdin and stdout.
 
-        In the second case what is written to descriptor 1 later goes to stderr, so that it cannot break the protocol.
+        In the second case, descriptor 1 is redirected to stderr so that output cannot corrupt the
+        protocol.
         """
         named = os.environ.pop("COFLUX_PROTOCOL_FD", "")
         if named:
@@ -79,18 +82,18 @@ class Channel:
         return cls(read_fd, write_fd)
 
     def close(self) -> None:
-        """Closes what is read from; the other descriptor is the caller's."""
+        """Closes the read end. The caller owns the write end."""
         self._in.close()
 
     def send_raw(self, line: bytes) -> None:
-        """Sends a line that is ready, before anything else is sent."""
+        """Sends an encoded line without locking. Only for the first message."""
         self._write_all(line)
 
     def notify(self, method: str, params: dict[str, object]) -> None:
         self._send({"method": method, "params": params})
 
     def request(self, method: str, params: dict[str, object]) -> int:
-        """Sends a request and returns its id at once."""
+        """Sends a request and returns its id without waiting."""
         with self._write:
             self._last += 1
             number = self._last
@@ -99,15 +102,15 @@ class Channel:
 
     @property
     def next_request(self) -> int:
-        """The id that the next request gets."""
+        """The id of the next request."""
         return self._last + 1
 
     def is_idle(self) -> bool:
-        """Whether the engine has nothing more to say: all requests were answered, and there were no streams."""
+        """Reports whether all requests were answered and no streams were used."""
         return self._answered == self._last and self.on_notification is None
 
     def wait(self, number: int) -> object:
-        """The result of the request; replies to others that arrive meanwhile are kept."""
+        """Returns the result of a request. Other replies that arrive meanwhile are buffered."""
         self.until(lambda: number in self._replies)
         reply = self._replies.pop(number)
         if reply.get("error"):
@@ -115,7 +118,8 @@ class Channel:
         return reply.get("result")
 
     def on_reply(self, number: int, callback: Callable[[], None]) -> None:
-        """Has there called, on any thread, once wait(number) does not block any more. Event loops wait in this way."""
+        """Calls callback, on any thread, once wait(number) would not block. Event loops use this.
+        """
         with self._state:
             now = number in self._replies
             if not now:
@@ -130,7 +134,7 @@ class Channel:
     def _read_in_background(self) -> None:
         try:
             self.until(self._all_notified)
-        except RuntimeError:  # the stream has ended, and wait() says so to each of them
+        except RuntimeError:  # EOF: wait() raises it for each request
             with self._state:
                 self._has_reader_thread = False
                 left, self._callbacks = self._callbacks, {}
@@ -143,7 +147,10 @@ class Channel:
         return not self._has_reader_thread
 
     def until(self, done: Callable[[], bool]) -> None:
-        """Reads what comes, or sleeps while another thread reads, until done() holds. That is called between two messages."""
+        """Reads messages, or sleeps while another thread reads, until done() is true.
+
+        done() is called between messages.
+        """
         while True:
             waiter = None
             with self._state:
@@ -160,7 +167,7 @@ class Channel:
                 raise Disconnected
 
     def read_pending(self) -> None:
-        """Takes a message in if there is one, for a thread that never waits."""
+        """Reads one message if one is available, without blocking."""
         with self._state:
             if self._reading or not _ready(self._in.fileno()):
                 return
@@ -168,12 +175,12 @@ class Channel:
         self._read()
 
     def command(self) -> dict[str, Any] | None:
-        """The next line as an object; None at the end of the stream."""
+        """Returns the next message, or None at EOF."""
         line = self._in.readline()
         return _json.loads(line) if line else None
 
     def _read(self) -> bool:
-        """Takes one message in; False at the end of the stream."""
+        """Reads and dispatches one message. Returns False at EOF."""
         line = b""
         calls: list[Callable[[], None]] = []
         try:
@@ -199,7 +206,7 @@ class Channel:
         return bool(line)
 
     def drain(self) -> None:
-        """Reads until the engine closes the stream."""
+        """Reads until the engine closes the pipe."""
         while True:
             try:
                 self.wait(0)  # no request has this number

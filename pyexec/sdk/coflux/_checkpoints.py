@@ -1,4 +1,4 @@
-"""Named values that the next attempt of a task or workflow finds again."""
+"""Checkpoints: named values that survive into the next attempt of a task or workflow."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class _Decoded:
-    """The value of a checkpoint as this process has it."""
+    """A checkpoint value that has already been deserialized."""
 
     __slots__ = ("value",)
 
@@ -29,17 +29,18 @@ class _Decoded:
 class Checkpoint(Generic[T]):
     """A named value that a task or workflow keeps for its next attempt.
 
-    If the function fails and has retries, loses its node, suspends itself or is run again by hand, the new attempt gets what the last one
-    has set. Each call has values of its own. A change is stored within a moment, and before the attempt ends; if the node is lost, the last
-    change may be, too.
+    If the function fails and has retries, loses its node, suspends itself or is rerun manually, the
+    new attempt gets what the last one has set. Each call has values of its own. A change is stored
+    within a moment, and before the attempt ends; if the node is lost, the last change may be lost
+    with it.
 
-    name: tells the checkpoints of a function apart.
-    default: what get() returns as long as nothing is set.
+    name: identifies the checkpoint within the function.
+    default: what get() returns while no value is set.
     """
 
     def __init__(self, name: str, *, default: T = None) -> None:  # type: ignore[assignment]
         if not isinstance(name, str):
-            raise TypeError(f"the name of a checkpoint is a text, not {type(name).__name__}")
+            raise TypeError(f"the name of a checkpoint is a string, not {type(name).__name__}")
         if not name or name.startswith("_"):
             raise ValueError(f"{name!r} cannot be the name of a checkpoint: it needs at least one character and must not begin with '_'")
         self._name = name
@@ -53,15 +54,15 @@ class Checkpoint(Generic[T]):
 
     @property
     def default(self) -> T:
-        """What get() returns as long as nothing is set."""
+        """What get() returns while no value is set."""
         return self._default
 
     def get(self) -> T:
-        """The value, or the default if nothing is set."""
+        """Returns the value, or the default if none is set."""
         return _read(self._values_for_read(), self._name, self._default)  # type: ignore[no-any-return]
 
     def set(self, value: T) -> None:
-        """Keeps a value. Changes that are made to the object afterwards are not kept.
+        """Stores a value. Later changes to the object are not stored.
 
         value: anything that can be passed to a task. None counts as a value.
         """
@@ -72,7 +73,7 @@ class Checkpoint(Generic[T]):
         values[self._name] = _Decoded(value)
 
     def update(self, change: Callable[[T], T]) -> T:
-        """Sets and returns what the function makes of the present value.
+        """Applies a function to the current value, then stores and returns the result.
 
         change: takes the value, or the default if nothing is set, and returns the new one.
         """
@@ -89,7 +90,7 @@ class Checkpoint(Generic[T]):
             del values[self._name]
 
     def is_set(self) -> bool:
-        """Whether there is a value."""
+        """Returns whether a value is set."""
         return self._name in self._values_for_read()
 
     def _values_for_read(self) -> dict[str, Any]:
@@ -107,7 +108,8 @@ class Checkpoint(Generic[T]):
 
 
 def flush() -> None:
-    """Waits until all checkpoints that were set before are stored on enough nodes to survive the loss of this one.
+    """Waits until all checkpoints that were set before are stored on enough nodes to survive the
+    loss of this one.
 
     Call it before something that must not happen twice, such as a payment.
     """
@@ -120,12 +122,12 @@ def flush() -> None:
 
 
 def read(name: str, default: Any) -> Any:
-    """The value of a checkpoint of this package itself."""
+    """Returns the value of an internal checkpoint."""
     return _read(_values(), name, default)
 
 
 def store(name: str, value: Any) -> None:
-    """Keeps the value of a checkpoint of this package itself. It is committed when this returns, also inside of a loop over a stream."""
+    """Stores an internal checkpoint and waits for the commit, even inside a loop over a stream."""
     values, context = _values(), _context.current()
     _send({name: context.serialize(value)})
     values[name] = _Decoded(value)
@@ -133,30 +135,32 @@ def store(name: str, value: Any) -> None:
 
 
 class Cursor:
-    """Counts the items that a loop over a stream is done with, in a checkpoint, so that the next attempt goes on there.
+    """Stores the position of a loop over a stream in a checkpoint, so the next attempt resumes
+    there.
 
-    What the loop changes in checkpoints while it works on an item is stored together with the count, or not at all: the next attempt gets an item
-    again with which this one was not done.
+    Checkpoint changes made while an item is processed are committed atomically with the position.
+    An unfinished item is delivered again to the next attempt.
     """
 
     def __init__(self, name: str) -> None:
         self._context = _context.current()
         self._name = name
         self._thread = get_ident()
-        self._changes: dict[str, dict[str, object] | None] = {}  # since the item began; None for a reset
-        self._before: dict[str, Any] = {}  # what was known then
+        # Since the item began; None for a reset.
+        self._changes: dict[str, dict[str, object] | None] = {}
+        self._before: dict[str, Any] = {}  # the values to restore on drop()
         self._events: list[Event] = []  # the calls and observations of the item
         self.done: int = _read(_values(), name, 0)
         _history.uses_checkpoints = True
 
     def begin(self) -> None:
-        """An item is worked on."""
+        """Starts processing an item."""
         _active_cursors.setdefault(self._thread, []).append(self)
         if self._context.history is not None:
             self._events = self._context.history.get_iterations().collect(self)
 
     def finish(self) -> None:
-        """The loop asks for the next item."""
+        """Commits the current item, because the loop asks for the next one."""
         if self._end():
             self.done += 1
             history = self._context.history
@@ -164,7 +168,7 @@ class Cursor:
             self._context.checkpoints[self._name] = _Decoded(self.done)
 
     def drop(self) -> None:
-        """The loop has ended with the item."""
+        """Rolls back the current item, because the loop was left."""
         if self._end():
             for name, known in self._before.items():
                 self._context.checkpoints.pop(name, None)
@@ -181,7 +185,7 @@ class Cursor:
         return True
 
     def belongs(self) -> bool:
-        """Whether the loop is one of this execution; a process may run several, one after the other."""
+        """Reports whether the loop belongs to the current execution of a reused process."""
         return self._context is _context.current()
 
     def hold(self, values: dict[str, Any], name: str, sent: dict[str, object] | None) -> None:
@@ -197,7 +201,7 @@ _active_cursors: dict[int, list[Cursor]] = {}  # by thread, the innermost loop l
 
 
 def _change(values: dict[str, Any], name: str, sent: dict[str, object] | None, value: object, default: object) -> None:
-    """Sends a change, or has the loop send it in which it is made. sent is None for a reset."""
+    """Sends a change, or buffers it in the enclosing stream loop. sent is None for a reset."""
     cursors, history = _active_cursors.get(get_ident()), _context.current().history
     if cursors and cursors[-1].belongs():
         cursors[-1].hold(values, name, sent)
@@ -221,7 +225,7 @@ def _is_same(old: object, new: object) -> bool:
 
 
 def _send(changes: dict[str, dict[str, object] | None], done: list[dict[str, Any]] | None = None) -> None:
-    """Sends changes. done are the records for the history that have to be committed with them."""
+    """Sends changes. done has the history records that must be committed with them."""
     params: dict[str, object] = {}
     if given := {name: sent for name, sent in changes.items() if sent is not None}:
         params["set"] = given
@@ -244,7 +248,7 @@ def _read(values: dict[str, Any], name: str, default: Any) -> Any:
 
 
 def _values() -> dict[str, Any]:
-    """What is known of the checkpoints of the execution, by name: a _Known, or the value as it was received."""
+    """Returns the execution's checkpoints by name, each a _Decoded or still a wire value."""
     context = _context.entered()
     if context is not None:
         if not _context.active():

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 group_id: contextvars.ContextVar[int | None] = contextvars.ContextVar("coflux_group", default=None)
 
-# How long a wait may take before the execution is suspended, in milliseconds; None: for ever.
+# How long a wait may take before the execution is suspended. None means forever.
 suspense_timeout_ms: contextvars.ContextVar[int | None] = contextvars.ContextVar("coflux_patience", default=None)
 
 _current: Context | None = None
@@ -56,12 +56,12 @@ def active() -> bool:
 
 
 def logger() -> Context:
-    """Takes log messages: in forked processes too, unlike the execution itself."""
+    """Returns the context for logging, which also works in processes forked by user code."""
     return _current or current()
 
 
 def current() -> Context:
-    """The execution; outside of a run what answers in its place."""
+    """Returns the current execution, or the local stand-in outside of a run."""
     if _current is None or not active():
         return local()  # type: ignore[return-value]
     return _current

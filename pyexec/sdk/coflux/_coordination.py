@@ -1,4 +1,4 @@
-"""group, suspense, suspend, select, cancel."""
+"""Coordination: group, suspense, suspend, select and cancel."""
 
 from __future__ import annotations
 
@@ -40,13 +40,16 @@ class group:
 
 
 class suspense:
-    """Gives the process up when a wait inside `with suspense(5):` finds nothing in time.
+    """Suspends the execution and releases its process when a wait inside `with suspense(5):` times
+    out.
 
-    The function is called again from its beginning, on any node, as soon as what it waited for is there. What it does before the wait should
-    therefore be safe to repeat, and the tasks that it calls memoised or cached.
+    The function is called again from its beginning, on any node, as soon as the awaited result is
+    available. What it does before the wait should therefore be safe to repeat, and the tasks that
+    it calls memoized or cached.
 
-    A loop over a stream goes on behind the items that it is done with. It is not done with the one at which it is left, by `break` for example:
-    checkpoints get back the values that they had before that item, and the next attempt gets it again.
+    A loop over a stream resumes after the items that it has finished. An item at which the loop is
+    left, by `break` for example, is unfinished: its checkpoint changes are rolled back, and the
+    next attempt gets it again.
 
     timeout: how long each wait keeps the process; None means not at all.
     """
@@ -64,9 +67,12 @@ class suspense:
 
 
 def suspend(delay: Duration | datetime | None = None) -> NoReturn:
-    """Gives the process up now, and has the function called again from its beginning, in a new attempt. To continue on the next line, use sleep().
+    """Releases the process now, and restarts the function from its beginning in a new attempt.
 
-    delay: the time until then, or the datetime of the new start. One without a time zone is local time.
+    To continue on the next line, use sleep().
+
+    delay: the time until then, or the datetime of the new start. One without a time zone is local
+        time.
     """
     context = _context.current()
     execute_after = after = None

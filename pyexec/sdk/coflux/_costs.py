@@ -1,4 +1,4 @@
-"""What runs have used, for programs that ask a Client."""
+"""Cost: a row of a resource usage report."""
 
 from __future__ import annotations
 
@@ -7,20 +7,23 @@ import dataclasses
 
 @dataclasses.dataclass(frozen=True)
 class Cost:
-    """What the finished attempts of one workflow, task, person, label or node have used. Sizes are bytes.
+    """The resource usage of the finished attempts of one workflow, task, person, label or node.
 
-    name: what the row is about. It is empty for runs without a person or label.
-    runs: how many runs count.
-    attempts: how many attempts of their steps count.
+    Sizes are in bytes.
+
+    name: the name of the group. It is empty for runs without a person or label.
+    runs: the number of runs.
+    attempts: the number of attempts of their steps.
     out_of_memory: how many of these ran out of memory.
-    processor_seconds: the processor time of all of them.
-    memory_median: the median of the highest memory in each run.
-    memory_highest: the most that one attempt had.
-    exact: whether memory_highest is exact. Otherwise the attempt had at least so much.
-    memory_trend: by how many percent the later half of the runs had more memory than the earlier half; None for fewer than six runs.
-    memory_mib_seconds: the highest memory of each attempt times its duration, added up.
-    read: what they have read.
-    written: what they have written.
+    processor_seconds: their total CPU time.
+    memory_median: the median of the peak memory in each run.
+    memory_highest: the highest peak memory of any attempt.
+    exact: whether memory_highest is exact. Otherwise it is a lower bound.
+    memory_trend: by how many percent the later half of the runs used more memory than the earlier
+        half; None for fewer than six runs.
+    memory_mib_seconds: the sum of each attempt's peak memory times its duration.
+    read: the bytes read.
+    written: the bytes written.
     """
 
     name: str

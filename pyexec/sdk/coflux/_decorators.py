@@ -1,4 +1,4 @@
-"""task, workflow and stub."""
+"""The decorators task, workflow and stub."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def _optional_parentheses(configured: Callable[O, Decorator]) -> Decorators[O]:
 
 _NO_CALLER = "same_node is for tasks: a workflow may be submitted, and then it has no caller on whose node it could run"
 
-# Options that people know from other engines.
+# Advice for options of other workflow engines.
 _FOREIGN_OPTIONS = {
     "retry_delay_seconds": "write retries=Retries(3, backoff=(10, 10))",
     "log_prints": "leave it out, as all that is printed is in the log",
@@ -101,40 +101,52 @@ def task(
 ) -> Decorator:
     """Makes a function a task: a step that workflows and other tasks can call.
 
-    Write `@task`, or give options: `@task(retries=3)`. In a run, each call has a process of its own, on any node that serves the module.
+    Write `@task`, or give options: `@task(retries=3)`. In a run, each call has a process of its
+    own, on any node that serves the module.
 
-    name: what the task is called, if not as its function.
-    wait: parameters whose executions must be over before the task starts; True means all of them.
-    cache: use an earlier result of equal arguments, if it is at most this old; True means of any age.
-    retries: how often the task is tried again, at once, after a failure; True means for ever, with pauses of 1 to 60 seconds. Retries says
-        more.
+    name: the name of the task; by default, that of the function.
+    wait: parameters whose executions must have finished before the task starts; True means all of
+        them.
+    cache: use an earlier result of equal arguments, if it is at most this old; True means of any
+        age.
+    retries: how often the task is retried, immediately, after a failure; True means forever, with
+        pauses of 1 to 60 seconds. For finer control, pass Retries.
     recurrent: run the task again each time that it returns None.
     defer: of the calls that wait to start, run only the newest one.
     delay: the time before the start, and between recurrences.
-    memo: within a run, calls with equal arguments share one result. Names say which arguments have to be equal, False switches off what the
-        workflow has set.
+    memo: within a run, calls with equal arguments share one result. Names say which arguments have
+        to be equal, False switches off what the workflow has set.
     requires: tags that the node has to provide.
-    same_node: run it on the node that runs its caller, for example because the caller has left files there. It waits for a free slot on that node,
-        and is lost if the node is lost before it starts.
+    same_node: run it on the node that runs its caller, for example because the caller has left
+        files there. It waits for a free slot on that node, and is lost if the node is lost before
+        it starts.
     timeout: the time after which an attempt is ended; 0 means never.
-    concurrency: how many calls may run at once in the workspace, for each name that the task needs: `{"warehouse": 3}`. All tasks and
-        workflows that need a name share its limit. `{"customer:{customer_id}": 1}` has a limit for each value of the parameter customer_id.
-    rate: how many calls may start in a time, for each name: `{"api": "10/m"}` or `{"api": "100/15m"}`, with s, m, h or d. Names work as for
-        concurrency.
-    needs: what an execution needs of its node for itself, for example `{"gpu": 1, "memory": "8G"}`. It starts where that is free. `{"gpu": 0.5}`
-        shares a GPU with another one. memory is also the limit of what it may use, unless limits says otherwise.
-    limits: what each process of the task may use, for example `{"memory": "2G", "cpu": 60, "files": 1024}`. cpu is seconds of processor time.
-    linger: the time for which threads and exit handlers may go on after the function has returned, at least 5 seconds and at most until the
-        timeout. By default, the node's --linger says it.
-    restart: whether a durable workflow calls the task again when its node or process is lost. With False, the workflow gets
-        ExecutionAbandoned or ExecutionCrashed, and a loss is not retried either.
-    lease: the time for which the task may go on while its node is out of contact, before it is killed and given up. 0 means ten seconds if
-        another attempt would follow, otherwise an hour. In its first five seconds, a task always has ten seconds.
-    secrets: names of secrets that the function finds in os.environ. 'coflux secrets set' gives them to the mesh.
-    reuse_process: run call after call in the same process, which is much faster for short calls, and keeps what the module keeps: connections,
-        models, caches, and also mistakes. A number says how many calls a process runs at most; True means 10,000. A call that fails ends its
-        process.
-    streams: how far its streams may be ahead of their readers, and for how long they may have no new item, for example `Streams(buffer=50)`.
+    concurrency: how many calls may run at once in the workspace, for each name that the task needs:
+        `{"warehouse": 3}`. All tasks and workflows that need a name share its limit.
+        `{"customer:{customer_id}": 1}` has a limit for each value of the parameter customer_id.
+    rate: a rate limit on starts, for each name: `{"api": "10/m"}` or `{"api": "100/15m"}`, with s,
+        m, h or d. Names work as for concurrency.
+    needs: the resources that an execution reserves on its node, for example
+        `{"gpu": 1, "memory": "8G"}`. It starts where they are free. `{"gpu": 0.5}` shares a GPU
+        with another one. memory is also the limit of what it may use, unless limits says otherwise.
+    limits: what each process of the task may use, for example
+        `{"memory": "2G", "cpu": 60, "files": 1024}`. cpu is seconds of CPU time.
+    linger: the time for which threads and exit handlers may continue after the function has
+        returned, at least 5 seconds and at most until the timeout. By default, the node's --linger
+        applies.
+    restart: whether a durable workflow calls the task again when its node or process is lost. With
+        False, the workflow gets ExecutionAbandoned or ExecutionCrashed, and a loss is not retried
+        either.
+    lease: the time for which the task may continue while its node is out of contact, before it is
+        killed and abandoned. 0 means ten seconds if another attempt would follow, otherwise an
+        hour. In its first five seconds, a task always has ten seconds.
+    secrets: names of secrets that the function finds in os.environ. 'coflux secrets set' stores
+        them in the mesh.
+    reuse_process: run consecutive calls in the same process, which is much faster for short calls,
+        and preserves module state: connections, models, caches, and also leaks. A number says how
+        many calls a process runs at most; True means 10,000. A call that fails ends its process.
+    streams: how far its streams may be ahead of their readers, and for how long they may have no
+        new item, for example `Streams(buffer=50)`.
     """
     options = dict(
         wait=wait, cache=cache, retries=retries, recurrent=recurrent, defer=defer, delay=delay, memo=memo,
@@ -184,50 +196,70 @@ def workflow(
 ) -> Decorator:
     """Makes a function a workflow: something that can be started from outside.
 
-    Write `@workflow`, or give options: `@workflow(durable=True)`. A call from a task or another workflow starts a run of its own.
+    Write `@workflow`, or give options: `@workflow(durable=True)`. A call from a task or another
+    workflow starts a run of its own.
 
-    name: what the workflow is called, if not as its function. To be submitted, it needs a name of letters, digits, _ and -.
-    wait: parameters whose executions must be over before the workflow starts; True means all of them.
-    cache: use an earlier result of equal arguments, if it is at most this old; True means of any age.
-    retries: how often the workflow is tried again, at once, after a failure; True means for ever, with pauses of 1 to 60 seconds.
+    name: the name of the workflow; by default, that of the function. To be submitted, it needs a
+        name of letters, digits, _ and -.
+    wait: parameters whose executions must have finished before the workflow starts; True means all
+        of them.
+    cache: use an earlier result of equal arguments, if it is at most this old; True means of any
+        age.
+    retries: how often the workflow is retried, immediately, after a failure; True means forever,
+        with pauses of 1 to 60 seconds.
     recurrent: run the workflow again each time that it returns None.
     defer: of the runs that wait to start, run only the newest one.
     delay: the time before the start, and between recurrences.
-    memo: whether calls with equal arguments share one result in the run, unless a task says otherwise.
+    memo: whether calls with equal arguments share one result in the run, unless a task says
+        otherwise.
     requires: tags that the node has to provide.
     timeout: the time after which an attempt is ended; 0 means never.
     concurrency: how many may run at once, for each name that the workflow needs, as for a task.
-    rate: how many may start in a time, for each name, as for a task.
-    needs: what an execution needs of its node for itself, as for a task.
+    rate: a rate limit on starts, for each name, as for a task.
+    needs: the resources that an execution reserves on its node, as for a task.
     limits: what each process may use, as for a task.
-    linger: the time for which threads and exit handlers may go on after the function has returned, as for a task.
-    durable: when the node or process of the workflow is lost, call it again on another node. Each of its calls then finds the result of the
-        same call before the loss, so completed steps are not run again. Three losses in a row without another completed step end the run.
-        The same holds for what it calls, except for tasks with restart=False.
-    strict: fail a durable run that is not deterministic, before it starts a new call in place of an earlier one. Without it, the run
-        continues and gets a warning. Failures that the workflow has handled also stay failures when it is retried or rerun.
-    lease: the time for which it may go on while its node is out of contact, as for a task.
-    priority: from 0 to 9, 5 if not given. Runs with a higher priority start first, and so does all that they call. A submission or
-        a schedule can give another one. A workflow that is called from a run has the priority of that run.
+    linger: the time for which threads and exit handlers may continue after the function has
+        returned, as for a task.
+    durable: when the node or process of the workflow is lost, call it again on another node. Each
+        of its calls then finds the result of the same call before the loss, so completed steps are
+        not run again. Three losses in a row without another completed step end the run. The same
+        holds for what it calls, except for tasks with restart=False.
+    strict: fail a durable run that is not deterministic, before it starts a new call in place of an
+        earlier one. Without it, the run continues and gets a warning. Failures that the workflow
+        has handled also stay failures when it is retried or rerun.
+    lease: the time for which it may continue while its node is out of contact, as for a task.
+    priority: from 0 to 9, 5 if not given. Runs with a higher priority start first, and so does all
+        that they call. A submission or a schedule can give another one. A workflow that is called
+        from a run has the priority of that run.
     secrets: names of secrets that the function finds in os.environ, as for a task.
     streams: how far its streams may be ahead of their readers, as for a task.
-    schedule: when the workflow starts by itself, as a cron expression: "0 2 * * *" or "@daily", or in working days:
-        "last working day at 18:00".
+    schedule: when the workflow starts by itself, as a cron expression: "0 2 * * *" or "@daily", or
+        in working days: "last working day at 18:00".
     every: the interval at which it starts by itself, instead of a schedule, such as "15m".
-    timezone: whose clock the schedule or `expect=` of the trigger follows, for example "Europe/Berlin"; UTC if not given.
-    calendar: the name of a calendar ('coflux calendars set'), so that the schedule starts it, or its trigger expects something, only on working days.
-    free_day: what becomes of a due time on a free day: "skip" it (the default), or start on the working day "before" or "after".
-    overlap: what happens if the run before is not over: "skip" this one (the default), "queue" it, "cancel" the one before, or "allow" both.
-    catch_up: how old the latest missed start may be to be made up for after an outage, one hour if not given; "all" makes up for each.
-    jitter: the longest time by which a start may be late, so that schedules do not all start in one second.
-    on: what starts the workflow when something happens: `new_files(...)`, `new_mail(...)`, `new_rows(...)`, `finished(...)`, or a
-        function with `@trigger`. The first parameter gets what is new.
-    late_after: how long after its planned time a run has to have started. If it has not, alerts for 'not-started' say so.
-    deadline: how long after its planned time a run has to have finished. If it has not, alerts for 'not-finished' say so.
-    on_failure: the workflow that is run when a run has failed for good: its name, or "module/name". Its argument is the notice that alerts send,
-        a dict.
-    share: the groups of people who may start the workflow at the desk. A token with the role desk:office is in the group "office".
-    reuse_process: run call after call in the same process, as for a task.
+    timezone: the time zone of the schedule, or of the trigger's `expect=`, for example
+        "Europe/Berlin"; UTC if not given.
+    calendar: the name of a calendar ('coflux calendars set'), so that the schedule starts it, or
+        its trigger expects something, only on working days.
+    free_day: what becomes of a due time on a free day: "skip" it (the default), or start on the
+        working day "before" or "after".
+    overlap: what happens if the previous run has not finished: "skip" this one (the default),
+        "queue" it, "cancel" the previous one, or "allow" both.
+    catch_up: how old the latest missed start may be to be made up for after an outage, one hour if
+        not given; "all" makes up for each.
+    jitter: the longest time by which a start may be late, so that schedules do not all start in one
+        second.
+    on: what starts the workflow when something happens: `new_files(...)`, `new_mail(...)`,
+        `new_rows(...)`, `finished(...)`, or a function with `@trigger`. The first parameter gets
+        what is new.
+    late_after: how long after its planned time a run has to have started. If it has not, alerts for
+        'not-started' say so.
+    deadline: how long after its planned time a run has to have finished. If it has not, alerts for
+        'not-finished' say so.
+    on_failure: the workflow that is run when a run has failed after all retries: its name, or
+        "module/name". Its argument is the notification that alerts send, a dict.
+    share: the groups of people who may start the workflow at the desk (self-service forms). A token
+        with the role desk:office is in the group "office".
+    reuse_process: run consecutive calls in the same process, as for a task.
     """
     if memo is not None and not isinstance(memo, bool):
         raise TypeError(f"memo of a workflow is True or False, not {memo!r}")
@@ -266,10 +298,11 @@ def stub(
     restart: bool = True,
     same_node: bool = False,
 ) -> Decorator:
-    """Stands for a task or workflow of another module, which need not be installed here.
+    """Declares a task or workflow of another module, which need not be installed here.
 
-    The function that it decorates has the parameters. Its body runs only outside of a run, for example in tests. A task is called with the
-    options that the stub has, not with its own. A workflow is called with those that it is registered with, except those given here.
+    The function that it decorates has the parameters. Its body runs only outside of a run, for
+    example in tests. A task is called with the options that the stub has, not with its own. A
+    workflow is called with those that it is registered with, except those given here.
 
     module: the module that defines it, for example "shop.flows".
     name: its name there, if not that of the function.

@@ -1,4 +1,4 @@
-"""What a failed wait raises.
+"""The exceptions that a failed wait raises.
 
 Exception
  +-- ExecutionError            the callee raised; of the exception's own class too, where that can be imported
@@ -27,8 +27,9 @@ if TYPE_CHECKING:
 class ExecutionError(Exception):
     """The execution that was waited for raised an exception.
 
-    If the exception's own class can be imported, the error is of that class, too, so `except ValueError` catches it. error_type has the name
-    of the class, and error_message the text.
+    If the exception's own class can be imported, the error is of that class, too, so
+    `except ValueError` catches it. error_type has the name of the class, and error_message the
+    text.
     """
 
     def __init__(self, error_type: str, error_message: str) -> None:
@@ -46,7 +47,8 @@ class ExecutionError(Exception):
 
 
 class ExecutionTerminated(Exception):
-    """The execution that was waited for ended without a value and without an exception of its own."""
+    """The execution that was waited for ended without a value and without an exception of its own.
+    """
 
 
 class ExecutionCancelled(ExecutionTerminated):
@@ -71,7 +73,9 @@ class ExecutionAbandoned(ExecutionTerminated):
 
 
 class ExecutionCrashed(ExecutionTerminated):
-    """The process of the execution ended before its function did, for example because it has used more memory than it may."""
+    """The process of the execution ended before its function did, for example because it has used
+    more memory than it may.
+    """
 
     def __init__(self, message: str = "the process of the execution has crashed") -> None:
         super().__init__(message)
@@ -101,7 +105,7 @@ BY_STATUS: dict[str, Callable[..., Exception]] = {
 
 
 def terminated(status: str, reason: str | None) -> Exception:
-    """The exception for an execution that ended without a value or an error of its own."""
+    """Returns the exception for an execution that ended without a value or an error of its own."""
     if status == "crashed" and reason:
         return ExecutionCrashed(reason.removeprefix("EOF: "))
     exc = BY_STATUS[status]()
@@ -109,7 +113,7 @@ def terminated(status: str, reason: str | None) -> Exception:
 
 
 def stream_closed(reason: str, error: dict[str, Any] | None = None) -> Exception:
-    """What the readers of a stream get when it has ended too early, for a reason that is no error of the task's own."""
+    """Returns the exception for readers of a stream that closed early without a task error."""
     if reason == "recurred":
         return StreamSuperseded()
     if reason not in BY_STATUS:
@@ -119,14 +123,14 @@ def stream_closed(reason: str, error: dict[str, Any] | None = None) -> Exception
 
 
 def type_name(exc: BaseException) -> str:
-    """The fully qualified name under which an exception is reported."""
+    """Returns the fully qualified name under which an exception is reported."""
     if type(exc) is ExecutionError:
         return exc.error_type
     return f"{type(exc).__module__}.{type(exc).__qualname__}"
 
 
 def resolve(error_type: str) -> type[BaseException] | None:
-    """The class of that name; None if it cannot be imported, or says no more than ExecutionError does."""
+    """Imports an exception class by name. Returns None if that fails, or for plain Exception."""
     module, _, name = error_type.rpartition(".")
     parts = f"{MOVED.get((module, name), module)}.{name}".removeprefix(".").split(".")
     for cut in range(len(parts) - 1, 0, -1):

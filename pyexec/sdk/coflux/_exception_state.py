@@ -8,19 +8,19 @@ from typing import Any
 
 
 class _Probe(pickle.Pickler):
-    """Finds out whether a value can be pickled. The exceptions in it can."""
+    """Tests whether a value can be pickled, assuming that any exceptions in it can."""
 
     def reducer_override(self, obj: Any) -> Any:
         return (BaseException, ()) if isinstance(obj, BaseException) else NotImplemented
 
 
 def reduced(exc: BaseException) -> tuple[Any, ...]:
-    """What pickle and copy make an equal exception of. One that came out of another execution becomes one of its own class."""
+    """Implements __reduce__ for exceptions. A remote exception reduces to its original class."""
     arguments, state = _picklable_parts(exc)
     kind = getattr(type(exc), "_coflux_original", type(exc))
     if kind.__setattr__ is BaseException.__setattr__:
         return _revived, (kind, arguments, {}), state
-    return _revived, (kind, arguments, state)  # a frozen one
+    return _revived, (kind, arguments, state)  # for frozen classes
 
 
 def _revived(kind: type[BaseException], arguments: tuple[Any, ...], attributes: dict[str, Any]) -> BaseException:
@@ -35,7 +35,7 @@ _revived.__module__ = "coflux._failures"
 
 
 def _picklable_parts(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    """The arguments and attributes that other processes can have, and the cause."""
+    """Returns the picklable arguments and attributes, including the cause."""
     arguments, attributes = parts(exc)
     state = {name: value for name, value in attributes.items() if _is_picklable(value)}
     if exc.__cause__ is not None:
@@ -67,13 +67,13 @@ def _truncate(value: Any, limit: int) -> Any:
 
 
 def revive(kind: type[BaseException], arguments: tuple[Any, ...], attributes: dict[str, Any]) -> BaseException | None:
-    """An exception with these contents; its own __init__, which may want other arguments, is not called."""
+    """Creates an exception without calling its __init__, whose signature may differ from args."""
     built_in: Any = _builtin_base(kind)
     try:
         made = _new(built_in, kind, arguments)
         try:
             built_in.__init__(made, *arguments)
-        except TypeError:  # UnicodeDecodeError, for example, without its arguments
+        except TypeError:  # such as UnicodeDecodeError without its arguments
             pass
     except Exception:
         return None
@@ -83,21 +83,22 @@ def revive(kind: type[BaseException], arguments: tuple[Any, ...], attributes: di
         try:
             BaseException.__setattr__(made, name, value)  # frozen dataclasses refuse setattr
         except Exception:
-            pass  # a property
+            pass  # a read-only property
     return made
 
 
 def _new(built_in: Any, kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
     try:
         return built_in.__new__(kind, *arguments)  # type: ignore[no-any-return]
-    except TypeError:  # of several built-in classes Python wants the first one, unless another has more fields
+    except TypeError:
+        # With several built-in bases, __new__ must be that of the base with the largest layout.
         return Exception.__new__(kind, *arguments)
 
 
 def _builtin_base(kind: type) -> Any:
-    """The class that keeps the contents of an exception, some of them in places that only it knows."""
+    """Returns the built-in base class that stores the exception's contents."""
     for base in kind.__mro__:
         if base.__module__ == "builtins" and issubclass(base, BaseException) and "_coflux_original" not in vars(base):
-            if base is not Exception:  # which may stand before another one
+            if base is not Exception:  # it may precede a more specific base
                 return base
     return BaseException

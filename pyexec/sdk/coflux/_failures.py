@@ -1,4 +1,5 @@
-"""What exceptions carry beside their text, from the process that raised them to the one that waits for it."""
+"""Transfers exceptions, with their state, from the process that raised them to the one that waits.
+"""
 
 from __future__ import annotations
 
@@ -16,25 +17,25 @@ from coflux._exception_state import _revived as _revived
 # Pickle writes a repeated string differently if it is the same object, and keys hash the pickle.
 _revived.__module__ = __name__
 
-# How many bytes the arguments and attributes of an exception may take together, and one text among them.
+# The max size of an exception's arguments and attributes together, and of one string among them.
 MAX_STATE_BYTES, MAX_STRING = 8192, 2048
 
 
-# How the views of a dict are made again.
+# Reducers for dict views.
 _VIEWS: dict[type, Callable[[Any], tuple[Any, ...]]] = {
     type({}.keys()): lambda view: (dict.keys, (dict.fromkeys(view),)),
     type({}.values()): lambda view: (dict.values, (dict(enumerate(view)),)),
     type({}.items()): lambda view: (dict.items, (dict(view),)),
 }
 
-# The attribute that names the classes from which one is derived that others cannot import.
+# The attribute that lists the importable bases of a class that cannot be imported itself.
 BASES = "_coflux_bases"
 
 
 class RemoteTraceback(Exception):
-    """Behind an exception that came out of another execution, and behind its causes: its traceback there."""
+    """The traceback of an exception in another execution. It is attached as the last cause."""
 
-    causes = 0  # how many stand between the two
+    causes = 0  # the number of causes in between
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
@@ -55,7 +56,7 @@ def attach_remote_traceback(exc: BaseException, traceback: str) -> None:
 
 
 def remote_traceback(exc: BaseException) -> RemoteTraceback | None:
-    """The traceback in another execution, if the exception came out of one."""
+    """Returns the remote traceback, if the exception came from another execution."""
     cause, causes = exc.__cause__, 0
     while cause is not None and not isinstance(cause, RemoteTraceback) and causes < 100:
         cause, causes = cause.__cause__, causes + 1
@@ -63,10 +64,10 @@ def remote_traceback(exc: BaseException) -> RemoteTraceback | None:
 
 
 class Pickler(pickle.Pickler):
-    """Pickles exceptions as they are, and functions that cannot be imported.
+    """Pickles exceptions faithfully, and also functions that cannot be imported.
 
-    Python's own way with exceptions calls their __init__ with the arguments of Exception's, which often fails. Classes that mend that with a
-    __reduce__ often leave something out.
+    By default, unpickling calls an exception's __init__ with its args, which often fails. Classes
+    that fix this with __reduce__ often lose attributes.
     """
 
     def reducer_override(self, obj: Any) -> Any:
@@ -82,24 +83,25 @@ class Pickler(pickle.Pickler):
 
 
 class _LenientPickler(Pickler):
-    """For what a raised exception carries: those of classes that cannot be imported become ExecutionErrors."""
+    """Pickles nested exceptions so that those of unimportable classes load as ExecutionError."""
 
     def reducer_override(self, obj: Any) -> Any:
         if isinstance(obj, BaseException) and not is_native(type(obj)):
             arguments, state = _picklable_parts(obj)
             if isinstance(obj.__cause__, RemoteTraceback):
-                del state["__cause__"]  # the traceback as a whole has it
+                del state["__cause__"]  # already part of the outer traceback
             return _nested, (_errors.type_name(obj), text(obj), arguments, {}), state
         return NotImplemented
 
 
 def _has_reducer(kind: Any) -> bool:
-    """Whether the class says itself how it is pickled."""
+    """Reports whether the class customizes pickling."""
     return kind.__reduce_ex__ is not object.__reduce_ex__ or kind.__reduce__ is not _builtin_base(kind).__reduce__
 
 
 def is_native(kind: type) -> bool:
-    """Whether the class is written in another language and only it can make its objects, as ValidationError of pydantic."""
+    """Reports whether only native code can instantiate the class, like pydantic's ValidationError.
+    """
     maker = getattr(kind.__new__, "__self__", None)
     return maker is not None and maker.__module__ != "builtins" and _has_reducer(kind)
 
@@ -112,7 +114,8 @@ def text(exc: BaseException) -> str:
 
 
 def pack(exc: BaseException) -> str:
-    """The arguments and attributes of an exception, as far as they can be passed on."""
+    """Encodes the arguments and attributes of an exception, as far as they are picklable and fit.
+    """
     if is_native(type(exc)):
         return _encode(((_Shortened(exc),), {}))
     arguments, attributes = parts(exc)
@@ -124,7 +127,8 @@ def pack(exc: BaseException) -> str:
     kept: list[Any] = []
     for value in arguments:
         value, size = _fit(value, budget)
-        kept.append(value if size else _truncate(repr(value), 200))  # the others keep their places
+        # Keeps the positions of the others.
+        kept.append(value if size else _truncate(repr(value), 200))
         budget -= size
     state = {}
     for name, value in attributes.items():
@@ -145,7 +149,7 @@ def _encode(contents: tuple[tuple[Any, ...], dict[str, Any]]) -> str:
 
 
 class _Shortened:
-    """Is read as an exception of a foreign class, without what is too large in it."""
+    """Pickles as a native exception with its large parts truncated."""
 
     def __init__(self, exc: BaseException) -> None:
         self._reduced: Any = exc.__reduce_ex__(4)
@@ -172,7 +176,7 @@ def _shrink(value: Any, limit: int) -> Any:
 
 
 def _fit(value: Any, budget: int) -> tuple[Any, int]:
-    """The value, and its size: 0 if it cannot be passed on or is too large."""
+    """Returns the truncated value and its size, which is 0 if it is unpicklable or too large."""
     if isinstance(value, (str, bytes)):
         value = _truncate(value, MAX_STRING)
     try:
@@ -195,17 +199,18 @@ def _nested(error_type: str, message: str, arguments: tuple[Any, ...], attribute
 
 
 def unpack(packed: str | None, message: str) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    """What pack has written; other adapters send the message alone."""
+    """Decodes the result of pack. Other adapters send only the message."""
     try:
         return pickle.loads(binascii.a2b_base64(packed)) if packed else ((message,), {})
-    except Exception:  # a class that is not here
+    except Exception:  # a class cannot be imported here
         return (message,), {}
 
 
 class _ProxyMeta(type):
-    """The type of classes that stand for another one: they equal it, and calling them makes an object of that class.
+    """The metaclass of proxy classes, which compare equal to the original class and instantiate it.
 
-    `except` has to match both the original class and _errors.ExecutionError, so a raised error is of a class that is derived from both.
+    `except` has to match both the original class and ExecutionError, so a remote error's class
+    derives from both.
     """
 
     _coflux_original: Any
@@ -221,7 +226,7 @@ class _ProxyMeta(type):
 
 
 class _Message:
-    """error_message of a combined class, unless its exceptions have an attribute of that name themselves."""
+    """A non-data descriptor for error_message, which an instance attribute can override."""
 
     def __get__(self, exc: object, kind: object = None) -> str:
         return str(vars(exc).get("_coflux_message", ""))
@@ -233,7 +238,7 @@ _classes: dict[str, type[BaseException] | None] = {}
 def rebuild(
     error_type: str, error_message: str, packed: str | None = None, traceback: str = "", where: str = ""
 ) -> BaseException:
-    """The exception for a remote error: catchable as its own class and, where Python allows both, as ExecutionError."""
+    """Rebuilds a remote error, catchable as its own class and, if possible, as ExecutionError."""
     exc = _rebuild_typed(error_type, error_message, packed) or _errors.ExecutionError(error_type, error_message)
     if traceback or where:
         place = f'  File "", line 0, in {where}\n' if where else ""
@@ -260,7 +265,7 @@ def _rebuild_typed(error_type: str, error_message: str, packed: str | None) -> B
 
 
 def combined(error_type: str, original: type[BaseException]) -> type[BaseException] | None:
-    """A class that is ExecutionError and the original; None if Python does not allow one."""
+    """Returns a subclass of ExecutionError and the original, or None if Python forbids one."""
     if error_type not in _classes:
         _classes[error_type] = _combine(error_type, original)
     return _classes[error_type]
@@ -269,7 +274,8 @@ def combined(error_type: str, original: type[BaseException]) -> type[BaseExcepti
 def _combine(error_type: str, original: type[BaseException]) -> type[BaseException] | None:
     if issubclass(original, _errors.ExecutionError):
         return None
-    own = f"{original.__module__}.{original.__qualname__}" == error_type  # else the class itself cannot be imported
+    # False if original is only a base of the unimportable class.
+    own = f"{original.__module__}.{original.__qualname__}" == error_type
     body = {
         "__module__": original.__module__ if own else error_type.partition(".")[0],
         "__qualname__": original.__qualname__ if own else error_type.partition(".")[2],

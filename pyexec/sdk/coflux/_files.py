@@ -1,4 +1,5 @@
-"""One file as an argument or a result. It travels as an asset, and is a path wherever it arrives."""
+"""File: a single file as an argument or result. It is transferred as an asset and used as a path.
+"""
 
 from __future__ import annotations
 
@@ -21,26 +22,29 @@ from coflux._serialization._engine_paths import FILE_PREFIX
 if TYPE_CHECKING:
     _Path = pathlib.Path
 else:
-    _Path = type(pathlib.Path())  # before Python 3.12, Path itself cannot be derived from
+    _Path = type(pathlib.Path())  # before Python 3.12, Path cannot be subclassed
 
 
 class File(_Path):
-    """The path of a file that travels with its content and its name.
+    """A path whose file is transferred with its content and name.
 
-    A parameter that is annotated with it takes a file from the page, the command line or a client, or an asset with one file. `File("report.pdf")`
-    passes a file of your own to a task, or returns it. The receiver gets a copy on its own machine, which is removed when its execution ends.
-    Paths that are made from it, such as `sales.with_suffix(".pdf")`, are plain paths.
+    A parameter that is annotated with it takes a file from the web UI, the command line or a
+    client, or an asset with one file. `File("report.pdf")` passes a file of your own to a task, or
+    returns it. The receiver gets a copy on its own machine, which is removed when its execution
+    ends. Paths derived from it, such as `sales.with_suffix(".pdf")`, are plain paths.
 
-    `Annotated[File, ".xlsx", ".csv"]` takes only files whose names end like that.
+    `Annotated[File, ".xlsx", ".csv"]` takes only files whose names have one of these suffixes.
     """
 
-    # The asset that has the file, and how the file was when that was known.
+    # The uploaded asset, and the file's stat at that time.
     _kept = cast("tuple[Asset, tuple[int, ...]] | None", None)
     _origin = cast("str | None", None)
 
     @property
     def origin(self) -> pathlib.Path | str | None:
-        """Where `new_files` has found the file: a `Path`, or a string such as "s3://bucket/a.csv". None for a file from anywhere else."""
+        """Where `new_files` has found the file: a `Path`, or a string such as "s3://bucket/a.csv".
+        None for a file from anywhere else.
+        """
         return _Path(self._origin) if self._origin and self._origin.startswith("/") else self._origin
 
     if sys.version_info >= (3, 12):
@@ -64,30 +68,34 @@ class File(_Path):
         encoding: str | None = None,
         types: Mapping[str, Callable[[Any], Any]] | None = None,
     ) -> list[dict[str, Any]]:
-        """Reads a `.csv` or `.xlsx`, and returns a dict with the named columns for each row that is not empty.
+        """Reads a `.csv` or `.xlsx`, and returns a dict with the named columns for each row that is
+        not empty.
 
         Headings are found in any case and order, below a title, and on the first visible sheet that
         has them. Without `types`, a CSV gives strings such as "2,50", and a workbook gives numbers
         and dates too. An empty cell is None. A file that cannot be read correctly raises a
-        ValueError with the cause and the row. What is doubtful is logged as a warning. The desk
-        shows both to the sender. Workbooks need the package openpyxl.
+        ValueError with the cause and the row. Doubtful data is logged as a warning. The desk shows
+        both to the sender. Workbooks need the package openpyxl.
 
         columns: the headings.
         sheet: the name of the sheet to read, even if it is hidden. A CSV ignores it.
-        hidden: False leaves out hidden and filtered rows. True reads them, and a hidden sheet if no visible one has the columns. None reads the rows with a warning.
+        hidden: False leaves out hidden and filtered rows. True reads them, and a hidden sheet if no
+            visible one has the columns. None reads the rows with a warning.
         encoding: the encoding of a CSV that is not Unicode, such as "cp1250".
-        types: for each column to convert, Decimal, float, int, date, datetime, time, bool, str, or a function of the cell. One number or date format must fit the whole column.
+        types: for each column to convert, Decimal, float, int, date, datetime, time, bool, str, or
+            a function of the cell. One number or date format must fit the whole column.
         """
         from coflux._sheets import _rows
 
         return _rows.rows(self, columns, sheet, hidden, encoding, types or {})
 
     def __reduce__(self) -> tuple[Any, ...]:
-        made = (fetch, (to_asset(self),)) if uploader.get() else (File, (str(self),))  # copies and sub-processes need the path alone
+        # Copies and subprocesses need only the path.
+        made = (fetch, (to_asset(self),)) if uploader.get() else (File, (str(self),))
         return (*made, {"_origin": self._origin}) if self._origin else made
 
 
-# What makes an asset of a file, while a value is being passed on.
+# The function that uploads a file, while a value is being serialized.
 uploader: contextvars.ContextVar[Callable[[pathlib.Path], Asset] | None] = contextvars.ContextVar("keeper", default=None)
 
 
@@ -97,7 +105,7 @@ def _upload(path: pathlib.Path) -> Asset:
 
 @contextlib.contextmanager
 def uploading(upload: Callable[[pathlib.Path], Asset] = _upload) -> Iterator[None]:
-    """Has files that are pickled meanwhile take their content along."""
+    """Makes pickling a File upload its content."""
     before = uploader.set(upload)
     try:
         yield
@@ -106,7 +114,7 @@ def uploading(upload: Callable[[pathlib.Path], Asset] = _upload) -> Iterator[Non
 
 
 def to_asset(file: File) -> Asset:
-    """The asset with the file as it is now."""
+    """Returns an asset with the file's current content."""
     if not file.is_file():
         raise FileNotFoundError(f"{file.absolute()} is not a file, so it cannot be passed on as a File")
     upload, now = uploader.get() or _upload, _state(file)
@@ -124,7 +132,7 @@ def _state(file: File) -> tuple[int, ...]:
 
 
 def fetch(source: Asset) -> File:
-    """Writes the one file of an asset into a new directory."""
+    """Downloads the only file of an asset into a new directory."""
     if source.metadata.total_count != 1:
         raise ValueError(f"the asset has {source.metadata.total_count} files, and a File is one")
     entry = source.entries[0]
@@ -132,7 +140,8 @@ def fetch(source: Asset) -> File:
     file = File(entry._replace(path=entry.path.rpartition("/")[2]).restore(at=directory))
     file._origin = source._origin
     if entry.path == file.name:
-        os.utime(file, ns=(0, file.stat().st_mtime_ns - 10**9))  # a change within the same tick of the clock shows, too
+        # Backdate it, so that a change within the same clock tick is detected.
+        os.utime(file, ns=(0, file.stat().st_mtime_ns - 10**9))
         file._kept = source, _state(file)
     if _context.active():
         received = _state(file)
@@ -142,12 +151,12 @@ def fetch(source: Asset) -> File:
 
 @functools.cache
 def _local_directory() -> tempfile.TemporaryDirectory[str]:
-    """Has the files that arrive outside of a run, until the process ends."""
+    """Returns the directory for files received outside of a run. It is removed at exit."""
     return tempfile.TemporaryDirectory(prefix="coflux-")
 
 
 def occurs_in(annotation: Any, seen: set[type] | None = None) -> bool:
-    """Whether File is the annotation, or a part of it. seen are the classes that were looked at, as one may contain itself."""
+    """Reports whether an annotation contains File. seen guards against recursive classes."""
     seen = set() if seen is None else seen
     parts = [*typing.get_args(annotation)]
     if not parts and isinstance(annotation, type) and annotation not in seen:
@@ -158,19 +167,22 @@ def occurs_in(annotation: Any, seen: set[type] | None = None) -> bool:
 
 @functools.cache
 def fields_of(kind: type) -> dict[str, Any]:
-    """The annotations of the fields that take files."""
+    """Returns the annotations of the fields that take files."""
     return {name: hint for name, hint in _hints(kind).items() if occurs_in(hint)}
 
 
 def _hints(kind: type) -> dict[str, Any]:
-    """The annotations of the fields of a TypedDict, a NamedTuple or a dataclass; none for other classes."""
+    """Returns the field annotations of a TypedDict, NamedTuple or dataclass, and {} for other
+    classes.
+    """
     if not any(hasattr(kind, mark) for mark in ("__required_keys__", "_fields", "__dataclass_fields__")):
         return {}
     found = {}
     for base in reversed(kind.__mro__):
         names = getattr(sys.modules.get(base.__module__), "__dict__", {})
         for name, hint in getattr(base, "__annotations__", {}).items():
-            with contextlib.suppress(Exception):  # one by one, as another may name what only a type checker knows
+            # One at a time, because some may use names that only type checkers see.
+            with contextlib.suppress(Exception):
                 hint = typing.get_type_hints(types.SimpleNamespace(__annotations__={name: hint}), names, include_extras=True)[name]
             while getattr(typing.get_origin(hint), "_name", "") in ("Required", "NotRequired", "ReadOnly"):
                 hint = typing.get_args(hint)[0]
@@ -179,12 +191,12 @@ def _hints(kind: type) -> dict[str, Any]:
 
 
 def suffixes(metadata: Sequence[Any]) -> list[str]:
-    """Those of Annotated[File, ".xlsx", ".csv"]."""
+    """Returns the suffixes in Annotated[File, ".xlsx", ".csv"]."""
     return [note.lower() for note in metadata if isinstance(note, str) and note.startswith(".")]
 
 
 def check(file: object, metadata: Sequence[Any]) -> None:
-    """Refuses a file that has none of the endings, also in a list or the like."""
+    """Raises ValueError if a file, or one in a collection, has none of the allowed suffixes."""
     allowed = suffixes(metadata)
     if allowed and isinstance(file, (list, tuple, set, frozenset, dict)):
         for each in file.values() if isinstance(file, dict) else file:

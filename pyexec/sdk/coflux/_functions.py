@@ -1,4 +1,7 @@
-"""Functions that cannot be imported, such as lambdas and those inside functions: they travel as code, with what they have taken from around them."""
+"""Pickles functions that cannot be imported, such as lambdas and closures, as code and cells.
+
+Stored pickles refer to _made and _fill by name.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from typing import Any
 
 
 def reduced(fn: FunctionType) -> tuple[Any, ...] | None:
-    """What pickle makes an equal function of; None if others can import it."""
+    """Returns the reduce tuple of a function, or None if it is importable."""
     if _importable(fn):
         return None
     if fn.__module__ in (None, "__main__"):
@@ -26,7 +29,8 @@ def reduced(fn: FunctionType) -> tuple[Any, ...] | None:
 
 def _marshal(code: CodeType) -> bytes:
     try:
-        return marshal.dumps(code, 2)  # later formats depend on the counts of references, but equal functions have to be pickled alike
+        # Later formats depend on reference counts, but equal functions must pickle identically.
+        return marshal.dumps(code, 2)
     except ValueError:  # Python 3.14 keeps slices in the code, which format 2 does not have
         return marshal.dumps(code)
 
@@ -50,7 +54,7 @@ def _made(version: tuple[int, int], code: bytes, module: str, name: str, cells: 
 
 
 def _fill(fn: FunctionType, state: tuple[Any, ...]) -> None:
-    """Comes after the function itself, which may be among what it has taken."""
+    """Sets the closure after the function exists, because the closure may contain the function."""
     contents, fn.__defaults__, fn.__kwdefaults__, attributes = state
     for cell, value in zip(fn.__closure__ or (), contents):
         cell.cell_contents = value

@@ -1,4 +1,6 @@
-"""Generic classes without the typing module, whose import would cost every process some milliseconds."""
+"""Generic classes without the typing module, whose import would cost every process some
+milliseconds.
+"""
 
 from __future__ import annotations
 

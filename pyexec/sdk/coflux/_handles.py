@@ -1,4 +1,4 @@
-"""Handles: names of executions and inputs that may be waited for, passed on and returned."""
+"""Handles: references to executions and inputs that can be awaited, passed and returned."""
 
 from __future__ import annotations
 
@@ -20,13 +20,16 @@ if TYPE_CHECKING:
 
 
 class Handle(Generic[T_co]):
-    """What Execution and Input have in common. A handle can be passed to other calls, returned, and awaited."""
+    """The base class of Execution and Input.
+
+    A handle can be passed to other calls, returned, and awaited.
+    """
 
     _kind: str
 
     @property
     def id(self) -> str:
-        """The id, as the command line and the HTTP interface show it."""
+        """The id, as the command line and the HTTP API show it."""
         raise NotImplementedError
 
     @property
@@ -34,7 +37,7 @@ class Handle(Generic[T_co]):
         return self._kind, self.id
 
     def result(self) -> T_co:
-        """Waits for the end, and returns the value or raises what the execution ended with."""
+        """Waits for the outcome, and returns the value or raises the execution's exception."""
         context = _context.current()
         found = context.select([self._key], _context.suspense_timeout_ms.get(), True)
         if found is None:
@@ -42,7 +45,7 @@ class Handle(Generic[T_co]):
         return self._value(found[1])
 
     def __await__(self) -> Generator[Any, None, T_co]:
-        """As result(), while the event loop goes on."""
+        """Like result(), but does not block the event loop."""
         return self._awaited().__await__()
 
     async def _awaited(self) -> T_co:
@@ -68,7 +71,9 @@ class Handle(Generic[T_co]):
         def poll(self, timeout: Duration | None = None, *, default: D) -> T_co | D: ...
 
     def poll(self, timeout: Duration | None = None, default: Any = None) -> Any:
-        """Returns the value if there is one in time, and otherwise the default. Raises what the execution ended with.
+        """Returns the value if there is one in time, and otherwise the default.
+
+        Raises the execution's exception if it has failed.
 
         timeout: how long to wait; None or 0 means not at all.
         default: what to return if there is no value yet.
@@ -81,7 +86,7 @@ class Handle(Generic[T_co]):
         return default if found is None else self._value(found[1])
 
     def cancel(self) -> None:
-        """Cancels it, with all that it has called. Nothing happens if it has ended."""
+        """Cancels it and everything it has called. Does nothing if it has already finished."""
         cancel([self._key])
 
     def _value(self, outcome: dict[str, Any]) -> T_co:
@@ -96,11 +101,11 @@ class Handle(Generic[T_co]):
 
     @property
     def _condition(self) -> NoReturn:
-        """What concurrent.futures.wait and as_completed ask a future for."""
+        """Raises a helpful error when concurrent.futures.wait or as_completed gets a handle."""
         raise TypeError("concurrent.futures waits for its own futures alone: use coflux.select(handles) for handles, or asyncio.as_completed")
 
     def add_done_callback(self, fn: object, *, context: object = None) -> NoReturn:
-        """What asyncio.wait asks a task for."""
+        """Raises a helpful error when asyncio.wait gets a handle."""
         raise TypeError("asyncio.wait takes tasks: give it asyncio.ensure_future(handle) for each handle")
 
     def __eq__(self, other: object) -> bool:
@@ -117,7 +122,7 @@ class Handle(Generic[T_co]):
     if not TYPE_CHECKING:
 
         def __getattr__(self, name):
-            if name.startswith("_"):  # which the libraries ask for
+            if name.startswith("_"):  # libraries probe for these
                 raise AttributeError(name)
             raise AttributeError(f"{self!r} is a handle, not the value itself: call its result() and take {name!r} from that")
 
@@ -126,7 +131,8 @@ def _not_a_value(self: Handle[Any], *_: object) -> NoReturn:
     raise TypeError(f"{self!r} is a handle, not the value itself: call its result(), for example [each.result() for each in handles]")
 
 
-# What people do with values. Type checkers refuse it for handles, so they do not see this.
+# Raise a helpful error when a handle is used as a value. Type checkers already reject that, so it
+# is hidden from them.
 for _operation in (
     "add radd sub rsub mul rmul truediv rtruediv floordiv rfloordiv mod rmod pow rpow matmul rmatmul and rand or ror xor rxor"
     " neg abs round int float index lt le gt ge len iter getitem setitem contains"
@@ -149,7 +155,7 @@ class Execution(Handle[T_co]):
 
     @property
     def id(self) -> str:
-        """The id, as the command line and the HTTP interface show it."""
+        """The id, as the command line and the HTTP API show it."""
         if self._id is None:
             assert self._submission is not None
             self._id = self._submission.execution_id()
@@ -180,7 +186,9 @@ class Execution(Handle[T_co]):
 
 
 class Input(Handle[T_co]):
-    """A question that was asked: the handle that submit() of a prompt returns. Its result is the answer.
+    """A question that was asked: the handle that submit() of a prompt returns.
+
+    Its result is the answer.
 
     A parameter with the annotation `Input[Model]` gets answers as objects of that model.
     """
@@ -194,12 +202,12 @@ class Input(Handle[T_co]):
 
     @property
     def id(self) -> str:
-        """The id, as the command line and the HTTP interface show it."""
+        """The id, as the command line and the HTTP API show it."""
         return self._id
 
     @property
     def _of(self) -> Any:
-        """T, where it was given."""
+        """The type argument, or None."""
         alias = getattr(self, "__orig_class__", None)
         return None if alias is None else alias.__args__[0]
 
@@ -222,7 +230,7 @@ class Input(Handle[T_co]):
 
 
 def cancel(names: list[tuple[str, str]]) -> None:
-    """Cancels handles because the user's code has decided so."""
+    """Cancels handles on behalf of user code."""
     context = _context.current()
     if context.history is not None:
         context.history.cancelled(names)
@@ -236,7 +244,7 @@ def as_list(handles: Sequence[H]) -> list[H]:
 
 
 def keys(handles: Sequence[Handle[Any]]) -> list[tuple[str, str]]:
-    """The names of the handles; all are checked before any is waited for."""
+    """Returns the keys of the handles. All are type-checked before any id is waited for."""
     for handle in handles:
         if not isinstance(handle, Handle):
             raise TypeError(f"handles are executions and inputs, not {type(handle).__name__}")
@@ -244,7 +252,8 @@ def keys(handles: Sequence[Handle[Any]]) -> list[tuple[str, str]]:
 
 
 def retype(fn: Any, arguments: list[Any]) -> list[Any]:
-    """The arguments, with inputs of the type that the parameter is annotated with: the wire does not carry it."""
+    """Restores the type arguments of Input handles from the annotations: the wire format has none.
+    """
     if any(type(argument) is Input for argument in arguments):
         from coflux._signatures import _annotations
 

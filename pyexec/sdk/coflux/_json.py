@@ -1,6 +1,7 @@
-"""JSON without the json package: that imports re, which doubles the time in which a process gets ready.
+"""JSON without the json package, whose import of re would double the startup time.
 
-The C parts of the standard library do the work; where they are missing or differ the json package is used.
+This uses the C accelerators directly, and falls back to json if they are missing or behave
+differently.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ def _refuse(value: object) -> object:
 
 
 class _Scan:
-    """What the C scanner wants to know."""
+    """The settings that the C scanner reads."""
 
     strict = False
     object_hook = None
@@ -39,10 +40,10 @@ def _build() -> Functions:
     scan = make_scanner(_Scan)  # type: ignore[arg-type]
 
     def dumps(value: object) -> bytes:
-        # The C encoder is for containers, so the value is put into a list whose brackets are cut off.
+        # The C encoder needs a container, so wrap the value in a list and strip the brackets.
         try:
             return "".join(plain([value], 0))[1:-1].encode()
-        except UnicodeEncodeError:  # a lone surrogate: UTF-8 has no place for it
+        except UnicodeEncodeError:  # a lone surrogate is not valid UTF-8
             return "".join(ascii_only([value], 0))[1:-1].encode()
 
     def loads(data: bytes) -> Any:

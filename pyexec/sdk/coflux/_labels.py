@@ -1,4 +1,4 @@
-"""Labels, by which people find a run."""
+"""Labels: searchable key-value pairs on a run."""
 
 from __future__ import annotations
 
@@ -6,23 +6,23 @@ from coflux import _context
 
 
 def label(**labels: object) -> None:
-    """Gives the run labels, by which it is found later: `label(customer=4711)`.
+    """Adds searchable labels to the run: `label(customer=4711)`.
 
-    On the page and with `coflux runs list`, the words `label:customer=4711` find the run. Workflows that it calls from then on have the same labels.
-    Outside of a run, nothing happens.
+    In the web UI and with `coflux runs list`, the query `label:customer=4711` finds the run.
+    Workflows that it calls from then on have the same labels. Outside of a run, nothing happens.
 
-    labels: a name and a value each. The value is kept as text; None takes the label away.
+    labels: a name and a value each. The value is stored as a string; None removes the label.
     """
     if _context.active():
         _context.current().ask("label", {"labels": encode_labels(labels)})
     elif _context.entered() is not None:
         raise RuntimeError("labels can only be given in the process of the execution, not in one that it has forked")
     else:
-        encode_labels(labels)  # what is wrong is said here, too
+        encode_labels(labels)  # validate outside of a run, too
 
 
 def encode_labels(labels: dict[str, object]) -> dict[str, str]:
-    """The labels as the mesh takes them: "" takes one away."""
+    """Validates labels and converts them to strings. "" removes a label."""
     out = {}
     for name, value in labels.items():
         text = "" if value is None else str(value).strip()

@@ -1,7 +1,4 @@
-"""What each process of an execution may use, limits={"memory": "2G", "cpu": 60, "files": 1024}, how many calls may run at once,
-concurrency={"warehouse": 3}, how many may start in a time, rate={"api": "10/m"}, and what they need of a node,
-needs={"gpu": 1, "memory": "8G"}.
-"""
+"""Parses the options limits, needs, concurrency and rate, and applies resource limits."""
 
 from __future__ import annotations
 
@@ -24,11 +21,11 @@ if TYPE_CHECKING:
 _MINIMUM = {"memory": 32 << 20, "cpu": 1, "files": 32}
 _UNITS = {"K": 10, "M": 20, "G": 30, "T": 40}
 _PERIODS = {"s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}  # milliseconds
-_CPU_GRACE = 1  # seconds of processor time between SIGXCPU and SIGKILL
+_CPU_GRACE = 1  # seconds of CPU time between SIGXCPU and SIGKILL
 
 
 def parse(limits: object) -> dict[str, int]:
-    """Bytes of memory, seconds of processor time, number of open files."""
+    """Parses limits= into bytes of memory, seconds of CPU time and a number of open files."""
     if limits is None:
         return {}
     if not isinstance(limits, dict):
@@ -53,7 +50,7 @@ def _amount(option: str, name: str, value: object) -> int:
 
 
 def resources(needs: object) -> dict[str, int | float]:
-    """What an execution needs of its node for itself: bytes of memory, numbers of anything else."""
+    """Parses needs=: memory in bytes, and other resources as numbers."""
     if needs is None:
         return {}
     if not isinstance(needs, dict):
@@ -74,8 +71,10 @@ def resources(needs: object) -> dict[str, int | float]:
 
 
 def shared(concurrency: object, rate: object, parameters: Parameters, function: str) -> list[tuple[str, dict[str, object]]]:
-    """The names that calls need, each with how many may run at once or start in a time; {customer} in a name stands for the value of that
-    parameter."""
+    """Parses concurrency= and rate= into named limits.
+
+    A placeholder such as {customer} in a name stands for the value of that parameter.
+    """
     found: list[tuple[str, dict[str, object]]] = []
     for option, given, example in (("concurrency", concurrency, '{"warehouse": 3}'), ("rate", rate, '{"api": "10/m"}')):
         if given is None:
@@ -101,7 +100,7 @@ def _number(name: str, limit: object) -> int:
 
 
 def _rate(name: str, text: object) -> dict[str, int]:
-    """How many starts in how many milliseconds."""
+    """Parses a rate into a count and a period in milliseconds."""
     count, _, period = text.partition("/") if isinstance(text, str) else ("", "", "")
     times = period[:-1] or "1"
     if period[-1:] in _PERIODS and all(part.isascii() and part.isdigit() and len(part) < 8 for part in (count, times)):
@@ -112,7 +111,7 @@ def _rate(name: str, text: object) -> dict[str, int]:
 
 
 def placeholders(option: str, name: str) -> list[str]:
-    """The parameters that a name has in braces."""
+    """Returns the parameter names in braces."""
     found = []
     for part in name.split("{")[1:]:
         parameter, closed, rest = part.partition("}")
@@ -123,7 +122,7 @@ def placeholders(option: str, name: str) -> list[str]:
 
 
 def apply(limits: dict[str, int]) -> None:
-    """Bounds this process; what the node allows at most stays in force."""
+    """Sets the rlimits of this process, never above those of the node."""
     import resource
 
     kinds = {"memory": resource.RLIMIT_DATA, "cpu": resource.RLIMIT_CPU, "files": resource.RLIMIT_NOFILE}

@@ -1,6 +1,7 @@
-"""Outside of a run everything works in this process, so that workflows can be run as scripts, debugged and tested.
+"""The local runtime: outside of a run, workflows execute in this process, for scripts and tests.
 
-Calls run the function, and map() runs it for one item after the other. Submissions run it in a thread. Retries, caches, memos and timeouts have no effect.
+Calls and map() run the function directly, and submissions run it in a thread. Retries, caches,
+memos and timeouts have no effect.
 """
 
 from __future__ import annotations
@@ -55,7 +56,9 @@ class LocalExecution(Execution[T_co]):
             pass  # it was cancelled meanwhile
 
     def begin(self) -> None:
-        """Gives the call a thread of its own if the pool has not begun it: the pool may be full of calls that wait for this one."""
+        """Starts the call in its own thread if it is still queued: the pool may be full of its
+        waiters.
+        """
         if not self._started.locked():
             threading.Thread(target=self._run, daemon=True).start()
 
@@ -79,7 +82,10 @@ class LocalExecution(Execution[T_co]):
         return self._future.result() if done else default
 
     def cancel(self) -> None:
-        """Its result is ExecutionCancelled from now on. Python cannot end a thread, so a function that has begun goes on."""
+        """Makes result() raise ExecutionCancelled.
+
+        A running thread cannot be stopped, and continues.
+        """
         try:
             self._future.set_exception(_errors.ExecutionCancelled())
         except concurrent.futures.InvalidStateError:
@@ -90,7 +96,7 @@ class LocalExecution(Execution[T_co]):
 
 
 class Suspended(BaseException):
-    """Ends a function that is called again after the delay, in seconds."""
+    """Unwinds a function, which is called again after delay seconds."""
 
     def __init__(self, delay: float) -> None:
         super().__init__("suspend() was called outside of a task or workflow")
@@ -98,7 +104,7 @@ class Suspended(BaseException):
 
 
 class Local:
-    """Answers what an execution asks of the engine."""
+    """The stand-in for an execution's Context outside of a run."""
 
     history = None
 
@@ -108,9 +114,11 @@ class Local:
         self._prompts: dict[str, dict[str, Any]] = {}
         self._answers: dict[str, dict[str, Any]] = {}
         self._files: tempfile.TemporaryDirectory[str] | None = None
-        self.streams: dict[str, Callable[[int, int | None, int], Iterator[Any]]] = {}  # by id: reads a part of one that runs have
-        self.results: dict[str, Callable[[], Any]] = {}  # by id: reads that of an execution, which 'coflux fix' has fetched
-        self.remote_assets: dict[str, Mesh] = {}  # by id or key: where assets of runs, and their files, are read
+        # Readers of remote streams, by id.
+        self.streams: dict[str, Callable[[int, int | None, int], Iterator[Any]]] = {}
+        # Loaders of the results that 'coflux fix' has fetched, by id.
+        self.results: dict[str, Callable[[], Any]] = {}
+        self.remote_assets: dict[str, Mesh] = {}  # by asset id or blob key
         # The checkpoints of the current call, by name.
         self.checkpoints: contextvars.ContextVar[dict[str, Any]] = contextvars.ContextVar("coflux_checkpoints")
 
@@ -118,7 +126,8 @@ class Local:
     def metrics(self) -> Any:
         from coflux import _metrics
 
-        return _metrics._Definitions()  # each time, because definitions have to agree within an execution only
+        # Fresh each time: definitions must agree only within an execution.
+        return _metrics._Definitions()
 
     def open_group(self, name: str | None) -> int:
         return 0
@@ -226,7 +235,7 @@ def call(function: Callable[[], Any]) -> Any:
 
 
 def add_secret_note(exc: BaseException, secrets: Sequence[str]) -> None:
-    """Adds to the traceback where a secret comes from without a mesh."""
+    """Adds a note on how to provide a secret without a mesh."""
     if isinstance(exc, KeyError) and sys.version_info >= (3, 11):
         for name in secrets:
             if exc.args == (name,) and name not in os.environ and not hasattr(exc, "__notes__"):
@@ -234,14 +243,14 @@ def add_secret_note(exc: BaseException, secrets: Sequence[str]) -> None:
 
 
 def add_retries_note(exc: BaseException, name: str) -> None:
-    """Adds to the traceback that a script on its own tries nothing again."""
+    """Adds a note that plain scripts do not retry."""
     script = getattr(sys.modules["__main__"], "__file__", None)
     if script and sys.version_info >= (3, 11) and not hasattr(exc, "__notes__"):
         exc.add_note(f"{name} has retries, but not under plain Python: 'coflux run {os.path.basename(script)}' tries it again.")
 
 
 def select(handles: Sequence[Handle[Any]], cancel_remaining: bool) -> int:
-    """The place of the first handle that is over."""
+    """Returns the index of the first handle that finishes."""
     running = [handle for handle in handles if isinstance(handle, LocalExecution)]
     if not running:
         return context.select([handle._key for handle in handles])[0]
@@ -250,7 +259,7 @@ def select(handles: Sequence[Handle[Any]], cancel_remaining: bool) -> int:
     winner = next(index for index, handle in enumerate(handles) if isinstance(handle, LocalExecution) and handle.future in done)
     if cancel_remaining:
         for handle in running:
-            handle.cancel()  # does nothing to those that are over
+            handle.cancel()  # no effect on finished ones
     return winner
 
 
@@ -261,7 +270,7 @@ def fill_template(template: str, values: Mapping[str, Any]) -> str:
     return template
 
 
-# What an answer has to be, by the type in its schema, and how it is written.
+# The Python types and the description of an answer, by the type in its schema.
 _ANSWERS: dict[str, tuple[tuple[type, ...], str]] = {
     "boolean": ((bool,), "yes or no"),
     "integer": ((int,), "a whole number"),
@@ -273,7 +282,7 @@ _WORDS = {"yes": True, "y": True, "true": True, "no": False, "n": False, "false"
 
 
 def _ask(question: Mapping[str, Any]) -> Any:
-    """Asks on the terminal until the answer fits. It is JSON; a text needs no quotes."""
+    """Prompts on the terminal until the answer is valid. It is JSON, but strings need no quotes."""
     values = {key: placeholder["value"] for key, placeholder in question.get("placeholders", {}).items()}
     kind = json.loads(question.get("schema", "{}")).get("type")
     while True:

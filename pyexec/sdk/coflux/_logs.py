@@ -1,4 +1,4 @@
-"""Messages of an execution."""
+"""Structured logging from an execution."""
 
 from __future__ import annotations
 
@@ -14,7 +14,9 @@ def log_debug(template: str | None = None, **values: object) -> None:
 
 
 def log_info(template: str | None = None, **values: object) -> None:
-    """Logs a message: `log_info("sent {count} orders", count=7)`. Values without a place in the text are shown behind it.
+    """Logs a message: `log_info("sent {count} orders", count=7)`.
+
+    Values without a placeholder are appended.
 
     template: the text, with `{name}` where a value belongs.
     """
@@ -30,7 +32,7 @@ def log_warning(template: str | None = None, **values: object) -> None:
 
 
 def log_error(template: str | None = None, **values: object) -> None:
-    """Logs an error. Its arguments are those of log_info(). The execution goes on.
+    """Logs an error. Its arguments are those of log_info(). The execution continues.
 
     template: the text, with `{name}` where a value belongs.
     """

@@ -1,4 +1,4 @@
-"""Numbers that an execution records while it runs."""
+"""Metrics and progress that an execution records."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from coflux import _context
 
 T = TypeVar("T")
 
-# The least time between two points of progress(), in seconds. The engine keeps ten in a second.
+# The min interval between two points of progress(), in seconds. The engine keeps ten per second.
 PROGRESS_INTERVAL = 0.05
 
 
@@ -41,7 +41,7 @@ class MetricScale:
 
     name: metrics that name the same scale share it.
     units: the units of the axis.
-    progress: whether the values say how far something has come.
+    progress: whether the values represent progress.
     lower: where the axis begins.
     upper: where the axis ends.
     """
@@ -118,7 +118,7 @@ class Metric:
 
 
 class _Definitions:
-    """What an execution has defined; definitions of one name must agree."""
+    """The metrics that an execution has defined. Definitions of the same name must agree."""
 
     def __init__(self) -> None:
         self._metrics: dict[str, object] = {}
@@ -126,7 +126,7 @@ class _Definitions:
         self._scales: dict[str, object] = {}
 
     def add(self, key: str, group: MetricGroup | None, scale: MetricScale | None) -> bool:
-        """True the first time; a contradiction raises and leaves nothing behind."""
+        """Returns True for a new metric. A conflicting definition raises and changes nothing."""
         if key in self._metrics:
             _check_consistent(self._metrics, key, (group, scale), f"Metric '{key}'")
             return False
@@ -141,7 +141,7 @@ class _Definitions:
 
 
 def _plain(value: float) -> float:
-    """numpy's numbers and the like as JSON knows them."""
+    """Converts numbers such as numpy's to a type that JSON supports."""
     return value if isinstance(value, (int, float)) else float(value)
 
 
@@ -180,6 +180,6 @@ def _counted(iterable: Iterable[T], key: str, group: str | MetricGroup | None) -
             if clock() >= due:
                 metric.record(done)
                 recorded, due = done, clock() + PROGRESS_INTERVAL
-    finally:  # also if the loop was left
+    finally:  # also if the loop was left early
         if done > recorded:
             metric.record(done)

@@ -1,4 +1,4 @@
-"""The shape of classes that answers and prompts may be made of."""
+"""The protocol of the model classes that prompts accept."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from typing import Any, Protocol, runtime_checkable
 
 @runtime_checkable
 class ModelSchema(Protocol):
-    """What a class needs to be the model of a prompt. The models of pydantic have it."""
+    """The interface of a prompt's model. Pydantic models implement it."""
 
     @classmethod
     def model_json_schema(cls) -> dict[str, Any]:
-        """The JSON Schema that answers have to fit."""
+        """Returns the JSON Schema that answers must match."""
 
     @classmethod
     def model_validate(cls, obj: Any) -> Any:
-        """Makes an object of an answer.
+        """Converts an answer to an instance.
 
         obj: the answer as plain JSON.
         """

@@ -1,4 +1,4 @@
-"""What a target may ask for, and how that is written on the wire (adapter protocol 1.1 and 4.1)."""
+"""The options of a target, and their wire format (adapter protocol 1.1 and 4.1)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class _Frozen:
-    """What dataclass(frozen=True) makes, whose import would cost every process some milliseconds."""
+    """A substitute for dataclass(frozen=True), which is slow to import."""
 
     __slots__ = ()
 
@@ -53,14 +53,16 @@ class _Frozen:
 
 
 class Cache(_Frozen):
-    """Uses an earlier result of equal arguments, for example `@task(cache=Cache(3600, params="day"))`.
+    """Uses an earlier result of equal arguments, for example
+    `@task(cache=Cache(3600, params="day"))`.
 
     max_age: how old the result may be; None means of any age.
     params: the parameters that have to be equal; None means all.
     namespace: calls with the same namespace share results; by default, those of the same target.
-    version: results of other versions are not used. Change it when the function computes something else.
-    code: whether results of other code are not used, either: that of the function, and of all functions and values of your modules that it
-        uses. Comments and installed packages do not count.
+    version: results of other versions are not used. Change it when the function computes something
+        else.
+    code: whether the cache key includes the code of the function, and of all functions and values
+        of your modules that it uses. Comments and installed packages do not count.
     """
 
     __slots__ = ("max_age", "params", "namespace", "version", "code")
@@ -97,7 +99,7 @@ class Cache(_Frozen):
 class Defer(_Frozen):
     """Of several calls that wait to start, runs only the newest one. The others get its result.
 
-    params: the parameters that have to be equal for that; None means all.
+    params: the parameters that have to be equal; None means all.
     """
 
     __slots__ = ("params",)
@@ -113,13 +115,14 @@ class Defer(_Frozen):
 
 
 class Retries(_Frozen):
-    """Tries again after a failure, for example `@task(retries=Retries(5, backoff=(1, 300), when=ConnectionError))`.
+    """Retries after a failure, for example
+    `@task(retries=Retries(5, backoff=(1, 300), when=ConnectionError))`.
 
-    limit: how often; None means for ever.
-    backoff: the shortest and the longest pause. With a limit, the pauses grow from one to the other. Without, each is of a random length
-        between them.
-    when: an exception class, a tuple of them, or a function that gets the exception and returns whether to try again. None means after
-        every failure.
+    limit: the max number of retries; None means forever.
+    backoff: the shortest and the longest pause. With a limit, the pauses grow from one to the
+        other. Without, each is of a random length between them.
+    when: an exception class, a tuple of them, or a function that gets the exception and returns
+        whether to try again. None means after every failure.
     """
 
     __slots__ = ("limit", "backoff", "when")
@@ -154,7 +157,7 @@ class Retries(_Frozen):
         return out
 
     def accepts(self, exc: Exception) -> bool | None:
-        """Whether the error may be retried; None when there is no filter."""
+        """Reports whether the error may be retried, or returns None if there is no filter."""
         if self.when is None:
             return None
         if isinstance(self.when, tuple) or _is_exception(self.when):
@@ -169,8 +172,9 @@ def _is_exception(value: object) -> bool:
 class Streams(_Frozen):
     """How a task writes its streams, for example `@task(streams=Streams(buffer=50))`.
 
-    buffer: how many items it may be ahead of the slowest reader. With 0, it makes an item when somebody wants it; None means no limit.
-    timeout: for how long there may be no new item before the stream is closed; None means for ever.
+    buffer: how many items it may be ahead of the slowest reader. With 0, it produces an item only
+        on demand; None means no limit.
+    timeout: for how long there may be no new item before the stream is closed; None means forever.
     """
 
     __slots__ = ("buffer", "timeout")
@@ -192,18 +196,19 @@ class Streams(_Frozen):
 
 
 class Options:
-    """The options of one target, in one form each. Targets share them, so they are not changed.
+    """The normalized options of a target. Targets share them, so they are immutable.
 
-    An option that is simply on or off is one of the flags, and needs nothing here. Each of the others has a method _set_... that reads it.
+    A boolean option is an entry in flags and needs no code here. Each other option is parsed by a
+    method named _set_<option>.
     """
 
     wait: list[int]
     cache: Cache | None
     retries: Retries | None
     defer: Defer | None
-    memo: bool | list[int] | None  # None: as the run has it
+    memo: bool | list[int] | None  # None inherits from the run
     requires: dict[str, list[str]]
-    flags: frozenset[str]  # the names of those that are on
+    flags: frozenset[str]  # the enabled boolean options
     restart: bool
     delay_ms: int
     timeout_ms: int
@@ -228,7 +233,7 @@ class Options:
         self.streams = None
 
     def replaced(self, **changes: object) -> Options:
-        """A copy with these options, given as the decorators take them."""
+        """Returns a copy with these options, in the form that the decorators take."""
         copy = Options(self._parameters)
         vars(copy).update(vars(self))
         for name, value in changes.items():
@@ -239,7 +244,7 @@ class Options:
         return copy
 
     def wire(self) -> dict[str, object]:
-        """The options that are on, as both a submission and a manifest write them."""
+        """Returns the enabled options in the format of submissions and manifests."""
         out: dict[str, object] = {}
         if self.wait:
             out["wait_for"] = self.wait
@@ -336,9 +341,9 @@ _UNITS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 
 
 def milliseconds(name: str, value: object) -> int:
-    """Of seconds, a text such as "15m" or "1h30m", or a timedelta, cut off to whole ones."""
+    """Converts seconds, a string such as "1h30m", or a timedelta to whole milliseconds."""
     if isinstance(value, str):
-        import re  # costs some milliseconds, which numbers spare
+        import re  # slow to import, and numbers do not need it
 
         part = r"([0-9]{1,12}(?:\.[0-9]+)?)(ms|s|m|h|d)"
         if not re.fullmatch(f"(?:{part})+", value):
@@ -352,7 +357,7 @@ def milliseconds(name: str, value: object) -> int:
     if value is None:
         return 0
     if not isinstance(value, (int, float)):
-        raise TypeError(f"{name} must be a number of seconds, a text such as '15m' or a timedelta, not {value!r}")
+        raise TypeError(f"{name} must be a number of seconds, a string such as '15m' or a timedelta, not {value!r}")
     if not 0 <= value < 1e12:
         raise ValueError(f"{name} must be a time from 0, not {value!r}")
     return int(value * 1000)
@@ -365,7 +370,7 @@ def priority(value: object) -> int:
 
 
 def names(value: object) -> tuple[str, ...]:
-    """Of several names: a string is split at its commas."""
+    """Normalizes a list of names. A string is split at its commas."""
     if isinstance(value, str):
         return tuple(part.strip() for part in value.split(",") if part.strip())
     return tuple(value)  # type: ignore[arg-type]
@@ -380,7 +385,7 @@ def secret_names(value: Names) -> tuple[str, ...]:
 
 
 def max_calls(reuse_process: object) -> int:
-    """How many calls may follow each other in one process; 0: each has its own."""
+    """Returns the max number of calls in one process. 0 disables reuse."""
     if reuse_process is True:
         return 10_000
     if not isinstance(reuse_process, int) or not 0 <= reuse_process <= 1_000_000:
@@ -389,7 +394,7 @@ def max_calls(reuse_process: object) -> int:
 
 
 def indexes(option: str, value: object, parameters: tuple[str, ...]) -> list[int]:
-    """The positions of the named parameters, in the order in which they are named."""
+    """Returns the positions of the named parameters, in the order in which they are named."""
     found = []
     for name in names(value):
         if name not in parameters:
@@ -399,7 +404,7 @@ def indexes(option: str, value: object, parameters: tuple[str, ...]) -> list[int
 
 
 def tags(value: object) -> dict[str, list[str]]:
-    """Tags in their one form: a list of texts for each name."""
+    """Normalizes tags to a list of strings for each name."""
     if value and not hasattr(value, "keys"):
         raise TypeError(f'requires must be a dict such as {{"gpu": True}}, not {value!r}')
     out: dict[str, list[str]] = {}

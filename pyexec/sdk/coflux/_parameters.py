@@ -1,7 +1,7 @@
-"""The parameters of a target, and how a call of it travels.
+"""The parameters of a target, and the wire layout of its arguments.
 
-Arguments travel as a list with a place for each parameter, in the order of the definition. Those of *args are one list in it,
-those of **kwargs one dict.
+Arguments are sent as a list with one entry per parameter, in definition order. *args is one list in
+it, and **kwargs one dict.
 """
 
 from __future__ import annotations
@@ -15,26 +15,27 @@ if TYPE_CHECKING:
 
 _Function = type(lambda: None)
 
-# The kinds of parameters, with the numbers that inspect gives them.
+# The kinds of parameters, numbered as in inspect.
 _POSITIONAL_ONLY, _POSITIONAL_OR_KEYWORD, _VAR_POSITIONAL, _KEYWORD_ONLY, _VAR_KEYWORD = range(5)
 
 
-# Stands in the place of an argument that was not given, although a later one was. Only nodes send it, for calls from outside.
+# The placeholder for an omitted argument before a given one. Only nodes send it, for external
+# calls.
 DEFAULT = object()
 
 
 class Parameters:
-    kinds: dict[str, int]  # by name, in the order of the definition
+    kinds: dict[str, int]  # by name, in definition order
     defaults: dict[str, object]
-    simple: bool  # all may be given by position
+    simple: bool  # all can be passed positionally
 
     def __init__(self, fn: Any) -> None:
-        """Raises ValueError if nothing says what fn takes."""
+        """Raises ValueError if fn has no signature."""
         fn = unwrapped(fn)
         if type(fn) is _Function:
             self._read(fn.__code__, fn.__defaults__ or (), fn.__kwdefaults__ or {})
         else:
-            import inspect  # costs some milliseconds, which functions spare
+            import inspect  # slow to import, and plain functions do not need it
 
             found = inspect.signature(fn).parameters.values()
             self.kinds = {parameter.name: int(parameter.kind) for parameter in found}
@@ -58,7 +59,7 @@ class Parameters:
         self.defaults.update(named)
 
     def pack(self, function: str, args: Sequence[object], kwargs: Mapping[str, object]) -> list[object]:
-        """The arguments of a call as they travel; defaults only where a later argument needs them."""
+        """Returns the wire layout of a call. Defaults are included only before a later argument."""
         by_position = [name for name, kind in self.kinds.items() if kind <= _POSITIONAL_OR_KEYWORD]
         packed = dict(zip(by_position, args))
         if len(args) > len(by_position):
@@ -86,7 +87,7 @@ class Parameters:
         return [packed[name] if name in packed else self.defaults[name] for name in [*self.kinds][:end]]
 
     def unpack(self, function: str, packed: Sequence[Any]) -> tuple[Sequence[Any], dict[str, Any]]:
-        """The arguments of the call that were packed, here or by another program."""
+        """Returns the args and kwargs of a packed call."""
         if self.simple:
             return packed, {}
         if len(packed) > len(self.kinds):
@@ -112,7 +113,7 @@ class Parameters:
 
 
 def unwrapped(fn: Any) -> Any:
-    """The function under decorators that use functools.wraps."""
+    """Returns the function beneath any decorators that use functools.wraps."""
     while hasattr(fn, "__wrapped__"):
         fn = fn.__wrapped__
     return fn

@@ -1,4 +1,4 @@
-"""Questions to a person."""
+"""Prompts: human-in-the-loop questions."""
 
 from __future__ import annotations
 
@@ -37,14 +37,18 @@ _PRIMITIVES: dict[Any, dict[str, str]] = {
 
 
 class Prompt(Generic[T]):
-    """A question to people. Call it to ask and to wait for the answer: `Prompt("Ship {order}?", bool)(order=7)`.
+    """A question to people.
 
-    template: the question as Markdown. `{name}` stands for a value within a line, `{{name}}` for one in a block of its own, and `{{{name}}}`
-        for Markdown.
-    model: what the answer has to be: a pydantic model or another ModelSchema, str, int, float, bool, date, time or datetime.
+    Call it to ask and to wait for the answer: `Prompt("Ship {order}?", bool)(order=7)`.
+
+    template: the question as Markdown. `{name}` stands for a value within a line, `{{name}}` for
+        one in a block of its own, and `{{{name}}}` for Markdown.
+    model: what the answer has to be: a pydantic model or another ModelSchema, str, int, float,
+        bool, date, time or datetime.
     title: a short name for lists.
     actions: the labels of the two buttons, to answer and to decline.
-    schema: a JSON Schema instead of a model, as a dict or a text. With neither, every answer is accepted.
+    schema: a JSON Schema instead of a model, as a dict or a string. With neither, every answer is
+        accepted.
     requires: tags that are shown with the question. They are not enforced.
     reuse_answer: whether equal questions of a run share one answer. Pass False if the answer guards
         an effect or is asked for in a loop: then each ask is a new question. A step that starts
@@ -75,10 +79,13 @@ class Prompt(Generic[T]):
         self._schema = _schema_text(model, schema)
         self._requires = tags(requires)
         self._key: str | None = None
-        self._initial: dict[str, Any] = {}  # as it is sent: nothing, or the value under its name
+        self._initial: dict[str, Any] = {}  # empty, or {"initial": value}
 
     def submit(self, **placeholders: object) -> Input[T]:
-        """Asks, and returns a handle at once. Equal questions in one run are asked once, unless reuse_answer is False."""
+        """Asks, and returns a handle at once.
+
+        Equal questions in one run are asked once, unless reuse_answer is False.
+        """
         context = _context.current()
         values = {name: context.serialize(value, keyed=True, shown=True, canonical=True) for name, value in placeholders.items()}
         params: dict[str, object] = {"template": self._template, "key": self._key or self._default_key({name: _content(value) for name, value in values.items()})}
@@ -87,7 +94,8 @@ class Prompt(Generic[T]):
             params["alias" if self._reuse_answer else "key"] = self._default_key(contents)
         if not self._reuse_answer:
             params["unshared"] = True
-        # Without values, the key is the same in all formats. Outside of runs, values are not encoded, and no question was asked before.
+        # Without values, the key is the same in all formats. Outside of runs, values are not
+        # encoded, and no question was asked before.
         elif self._key is None and values and all("type" in value for value in values.values()):
             former = {name: _legacy_object(placeholders[name]) or _legacy_content(value) for name, value in values.items()}
             params["former_key"] = self._default_key(former)
@@ -117,14 +125,16 @@ class Prompt(Generic[T]):
         return self.submit(**placeholders).result()
 
     def with_key(self, key: str) -> Prompt[T]:
-        """The same question with a key of its own. In one run, questions with equal keys are asked once.
+        """Returns the same question with its own key.
 
-        key: any text.
+        In one run, questions with equal keys are asked once.
+
+        key: any string.
         """
         return self._with(_key=key)
 
     def with_initial(self, value: Any) -> Prompt[T]:
-        """The same question with an answer to start from.
+        """Returns the same question with a prefilled answer.
 
         value: an object of the model, or plain JSON.
         """
@@ -133,7 +143,7 @@ class Prompt(Generic[T]):
         return self._with(_initial={"initial": value})
 
     def with_actions(self, respond: str, dismiss: str) -> Prompt[T]:
-        """The same question with other labels of its buttons.
+        """Returns the same question with other button labels.
 
         respond: the label of the button that answers.
         dismiss: the label of the button that declines.
@@ -141,7 +151,7 @@ class Prompt(Generic[T]):
         return self._with(_actions=_labels(respond, dismiss))
 
     def with_requires(self, requires: Tags | None) -> Prompt[T]:
-        """The same question with other tags.
+        """Returns the same question with other tags.
 
         requires: as for a prompt.
         """
@@ -201,7 +211,7 @@ def _schema_text(model: Any, schema: Mapping[str, Any] | str | None) -> str | No
 
 
 def _content(value: dict[str, Any]) -> dict[str, Any]:
-    """What equal values have in common: their files have other names each time, and their dicts may have another order."""
+    """Returns what identifies a value, independent of file names and dict order."""
     if "key" in value:
         key = value["key"]
     elif "path" in value:
@@ -212,7 +222,7 @@ def _content(value: dict[str, Any]) -> dict[str, Any]:
 
 
 def _legacy_content(value: dict[str, Any]) -> dict[str, Any]:
-    """The same in the first format of stored data, by which the questions are found that a durable run asked before an upgrade."""
+    """Like _content, in the first storage format, to find questions asked before an upgrade."""
     content = {"type": value["type"], "format": "json", "references": _references(value)}
     plain = _legacy_json(_wire.plain(value))
     if "path" in value:
@@ -223,7 +233,8 @@ def _legacy_content(value: dict[str, Any]) -> dict[str, Any]:
 
 
 def _legacy_object(value: object) -> dict[str, Any] | None:
-    """The same for an object of a model, dataclass or enum, which was a file then; None for other values."""
+    """Like _legacy_content for models, dataclasses and enums, which were fragments. Otherwise None.
+    """
     model = getattr(sys.modules.get("pydantic"), "BaseModel", None)
     kind = type(value)
     if model is not None and isinstance(value, model) and hasattr(value, "model_dump_json"):
@@ -233,7 +244,7 @@ def _legacy_object(value: object) -> dict[str, Any] | None:
 
         try:
             format, data, metadata = "pickle", pickle.dumps(value), {"type": kind.__name__}
-        except Exception:  # its text was shown, as today
+        except Exception:  # its repr was shown, as it is now
             return None
     else:
         return None
@@ -242,7 +253,7 @@ def _legacy_object(value: object) -> dict[str, Any] | None:
 
 
 def _legacy_json(plain: Any) -> Any:
-    """The JSON of a value as it was: dicts and sets are in the order of the texts of their keys, and nothing has more than one field."""
+    """Returns JSON in the first format: dicts and sets sorted by repr, and no extra fields."""
     if isinstance(plain, list):
         return [_legacy_json(item) for item in plain]
     if not isinstance(plain, dict):
@@ -257,7 +268,7 @@ def _legacy_json(plain: Any) -> Any:
 
 
 def _references(value: dict[str, Any]) -> list[list[Any]]:
-    """The references of a value, with the hashes of files instead of their names."""
+    """Returns the references of a value, with the hashes of files instead of their names."""
     return [
         [*reference[:2], _hash(reference[2]), *reference[3:]] if reference[0] == "fragment" else reference
         for reference in value["references"]

@@ -1,4 +1,4 @@
-"""When a workflow starts by itself: @workflow(schedule="0 2 * * *", timezone="Europe/Berlin")."""
+"""Schedules: @workflow(schedule="0 2 * * *", timezone="Europe/Berlin")."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def parse(
     schedule: object, every: object, timezone: object, overlap: object, catch_up: object, jitter: object,
     *, calendar: object = None, free_day: object = None,
 ) -> dict[str, object] | None:
-    """The schedule as a manifest has it, None for none. Whether a cron expression makes sense is said by the node."""
+    """Returns the schedule in manifest format, or None. The node validates the cron expression."""
     rest = {"timezone": timezone, "overlap": overlap, "catch_up": catch_up, "jitter": jitter, "calendar": calendar, "free_day": free_day}
     if schedule is None and every is None:
         for name, value in rest.items():
@@ -43,7 +43,7 @@ def parse(
 
 
 def calendar_settings(timezone: object, calendar: object, free_day: object) -> dict[str, object]:
-    """The options that say which times a cron expression means, as a manifest has them."""
+    """Returns the time zone and calendar options in manifest format."""
     _check_strings(timezone=timezone, calendar=calendar)
     if free_day not in (None, "skip", "before", "after"):
         raise ValueError(f"free_day must be 'skip', 'before' or 'after', not {free_day!r}")
@@ -55,11 +55,11 @@ def calendar_settings(timezone: object, calendar: object, free_day: object) -> d
 def _check_strings(**options: object) -> None:
     for name, value in options.items():
         if value is not None and not isinstance(value, str):
-            raise TypeError(f"{name} must be a text, not {value!r}")
+            raise TypeError(f"{name} must be a string, not {value!r}")
 
 
 def watch(late_after: object, deadline: object, on_failure: object, module: str) -> dict[str, object] | None:
-    """What alerts look at, as a manifest has it, None for nothing."""
+    """Returns the alerting options in manifest format, or None."""
     out: dict[str, object] = {}
     if late_after is not None:
         out["lateAfter"] = milliseconds("late_after", late_after)
@@ -73,9 +73,10 @@ def watch(late_after: object, deadline: object, on_failure: object, module: str)
 
 
 def scheduled_time() -> datetime | None:
-    """The time for which the run was planned, in the time zone of its schedule; None if it was for none.
+    """Returns the run's planned time in the time zone of its schedule, or None if it had none.
 
-    So `scheduled_time().date()` is the day that the schedule means. Without `timezone=`, and with 'coflux submit --at', it is in UTC.
+    So `scheduled_time().date()` is the day that the schedule means. Without `timezone=`, and with
+    'coflux submit --at', it is in UTC.
 
     It stays the same if the run starts late, after an outage for example.
     """

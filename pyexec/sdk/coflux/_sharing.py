@@ -1,10 +1,10 @@
-"""With whom a workflow is shared at the desk."""
+"""Parses share=: the groups that may start a workflow at the desk (self-service forms)."""
 
 from __future__ import annotations
 
 
 def groups(share: object) -> list[str]:
-    """The names in share="office", share="office, sales" or share=("office", "sales")."""
+    """Returns the names in share="office", share="office, sales" or share=("office", "sales")."""
     given = share.split(",") if isinstance(share, str) else share
     if not isinstance(given, (list, tuple, set, frozenset)) or not all(isinstance(name, str) for name in given):
         raise TypeError(f'share names groups of people, as in share="office", not {share!r}')

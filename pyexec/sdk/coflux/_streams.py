@@ -1,4 +1,4 @@
-"""Streams: values that a task hands over while it is still running."""
+"""Streams: sequences of values that a task produces while it is still running."""
 
 from __future__ import annotations
 
@@ -20,15 +20,16 @@ if TYPE_CHECKING:
 
 T_co = TypeVar("T_co", covariant=True)
 
-# How many items a reader gets ahead, and after how many it says that it is done with them.
+# How many items a reader prefetches, and after how many it acknowledges them.
 PREFETCH, ACK_EVERY = 16, 8
 
 
 class Stream(Generic[T_co]):
-    """Values that come one after the other, while the task that makes them is running.
+    """A sequence of values that can be read while its task is still producing them.
 
-    A task with `yield` returns one. Read it with `for`. It can be passed to other tasks and returned like any value. Everybody who reads it gets all
-    items from the first one on, also after its task has ended.
+    A task with `yield` returns one. Read it with `for`. It can be passed to other tasks and
+    returned like any value. Every reader gets all items from the start, even after its task has
+    ended.
     """
 
     def __init__(self, stream_id: str, start: int = 0, stop: int | None = None, step: int = 1, *, _made: _LocalStream | None = None) -> None:
@@ -37,11 +38,11 @@ class Stream(Generic[T_co]):
 
     @property
     def id(self) -> str:
-        """The id, as the command line and the HTTP interface show it."""
+        """The id, as the command line and the HTTP API show it."""
         return self._id
 
     def slice(self, start: int, stop: int | None = None) -> Stream[T_co]:
-        """The items from one position to before another.
+        """Returns the items from start up to, but not including, stop.
 
         start: the position of the first item, from 0 on.
         stop: the position after the last one; None means the end.
@@ -49,7 +50,8 @@ class Stream(Generic[T_co]):
         return self.stride(start, stop)
 
     def partition(self, n: int, i: int) -> Stream[T_co]:
-        """One of several parts that together have all items, so that several tasks can share the work.
+        """Returns one of n disjoint parts that together have all items, so that several tasks can
+        share the work.
 
         n: the number of parts.
         i: which of them, from 0 on.
@@ -59,7 +61,7 @@ class Stream(Generic[T_co]):
         return self.stride(i, None, n)
 
     def stride(self, start: int = 0, stop: int | None = None, step: int = 1) -> Stream[T_co]:
-        """Every so many items.
+        """Returns a slice of the stream with a step.
 
         start: the position of the first item, from 0 on.
         stop: the position before which it ends; None means the end.
@@ -108,13 +110,15 @@ def stream(
     buffer: int | None = ...,  # type: ignore[assignment]
     timeout: Duration | None = ...,  # type: ignore[assignment]
 ) -> Stream[T_co]:
-    """Hands over what a generator yields while the task goes on. A task that has `yield` itself does not need it.
+    """Streams the items of a generator while the task continues.
 
-    generator: what makes the items. It runs in a thread of its own.
-    buffer: how many items it may be ahead of the slowest reader. With 0, it makes an item when somebody wants it; None means no limit. If not
-        given, the option streams of the task says it, or else it is 0.
-    timeout: for how long there may be no new item before the stream is closed; None means for ever. If not given, the option streams of the
-        task says it, or else it is None.
+    A task that has `yield` itself does not need it.
+
+    generator: produces the items. It runs in a thread of its own.
+    buffer: how many items it may be ahead of the slowest reader. With 0, it produces an item only
+        on demand; None means no limit. The default is the task's streams option, or else 0.
+    timeout: for how long there may be no new item before the stream is closed; None means forever.
+        The default is the task's streams option, or else None.
     """
     if isinstance(generator, Stream):
         raise TypeError("this is a stream already. To give it a buffer, call its task with TASK.with_streams(Streams(buffer=...))(...)")
@@ -135,7 +139,7 @@ def is_generator(value: object) -> bool:
 
 
 class _GeneratorDriver:
-    """Takes the items out of a generator, in the context in which it was made."""
+    """Advances a sync or async generator in the context in which it was created."""
 
     def __init__(self, generator: Any) -> None:
         self._context = contextvars.copy_context()
@@ -143,7 +147,7 @@ class _GeneratorDriver:
         self._loop: Any = None
 
     def next(self) -> Any:
-        """The next item; raises StopIteration or StopAsyncIteration at the end."""
+        """Returns the next item; raises StopIteration or StopAsyncIteration at the end."""
         if hasattr(self._generator, "gi_frame"):
             return self._context.run(next, self._generator)
         return self._awaited(self._generator.__anext__())
@@ -164,7 +168,7 @@ class _GeneratorDriver:
 
 
 class _LocalStream:
-    """The items of a generator outside of a run, each made when it is first wanted."""
+    """A stream outside of a run. Its items are produced on demand and cached."""
 
     def __init__(self, generator: object) -> None:
         self._driver = _GeneratorDriver(generator)
@@ -194,7 +198,7 @@ class _LocalStream:
 
 
 _writers: list[_Writer] = []
-_writing_lock = threading.Lock()  # for Context.writing
+_writing_lock = threading.Lock()  # guards Context.writing
 
 
 class _Writer:
@@ -226,7 +230,7 @@ class _Writer:
                 self._context.notify("stream_append", {"index": self._index, "sequence": self._next, "value": value})
                 self._next += 1
         except Disconnected:
-            pass  # the execution is over
+            pass  # the execution has finished
         except (StopIteration, StopAsyncIteration):
             end = {"index": self._index}
             self._context.explain(None)
@@ -237,12 +241,12 @@ class _Writer:
             self._driver.close()
         finally:
             with _writing_lock:
-                self._context.writing -= 1  # before the last word, as nothing may be heard after it
+                self._context.writing -= 1  # before stream_close, which must be the last message
             if end is not None:
                 self._context.notify("stream_close", end)
 
     def _wait_for_demand(self) -> bool:
-        """Waits until another item is wanted; False when none will be."""
+        """Waits for demand (backpressure). Returns False once the stream is closed."""
         if self._limited:
             self._context.channel.until(self._take_credit)
         else:
@@ -259,10 +263,13 @@ class _Writer:
 
 
 def drain(seconds: float) -> list[str]:
-    """Waits until the engine has seen the end of all streams, then so long for their generators. Gives the streams of those that still work."""
+    """Waits until the engine has closed all streams, then up to seconds for their generators.
+
+    Returns the ids of the streams whose generators are still running.
+    """
     if not any(writer.thread.is_alive() for writer in _writers):
         return []
-    _writers[0]._context.channel.drain()  # what it reads also tells generators that nothing more is wanted of them
+    _writers[0]._context.channel.drain()  # this also delivers the close messages to the writers
     end = time.monotonic() + seconds
     for writer in _writers:
         writer.thread.join(max(0, end - time.monotonic()))
@@ -270,7 +277,7 @@ def drain(seconds: float) -> list[str]:
 
 
 class _Inbox:
-    """What has come for one reader."""
+    """The messages received for one reader."""
 
     def __init__(self) -> None:
         self.items: deque[tuple[int, dict[str, Any]]] = deque()
@@ -278,14 +285,14 @@ class _Inbox:
 
 
 class _Dispatcher:
-    """Takes the messages about streams in. The channel calls it, one message at a time."""
+    """Dispatches stream notifications. The channel calls it for one message at a time."""
 
     def __init__(self) -> None:
-        self.credits: dict[int, int] = {}  # by stream that is written
+        self.credits: dict[int, int] = {}  # by index of a written stream
         self.closed: set[int] = set()
         self.inboxes: dict[int, _Inbox] = {}  # by subscription
         self.subscriptions = 0
-        self.loops: dict[str, int] = {}  # inside of suspense, by the part of a stream
+        self.loops: dict[str, int] = {}  # loops inside suspense, counted by stream slice
 
     def __call__(self, method: str, params: dict[str, Any]) -> None:
         if method == "stream_demand":
@@ -307,14 +314,14 @@ def _listen(context: _context.Context) -> _Dispatcher:
 
 
 def _cursor(heard: _Dispatcher, source: Stream[Any]) -> _checkpoints.Cursor:
-    """Where a loop inside of suspense is. Further loops over the same part have places of their own."""
+    """Returns the cursor of a loop inside suspense. Each loop over a slice has its own."""
     name = f"_cursor/{source.id}/{source._start},{source._stop},{source._step}"
     number = heard.loops[name] = heard.loops.get(name, -1) + 1
     return _checkpoints.Cursor(f"{name}#{number}" if number else name)
 
 
 class StreamIterator(Generic[T_co]):
-    """Reads a stream. `with iter(stream) as items:` ends the reading with the block."""
+    """Reads a stream. `with iter(stream) as items:` unsubscribes at the end of the block."""
 
     def __init__(self, source: Stream[T_co]) -> None:
         if not _context.active():
@@ -326,7 +333,7 @@ class StreamIterator(Generic[T_co]):
         heard.subscriptions += 1
         self._inbox = self._inboxes[self._number] = _Inbox()
         self._done = self._reported = 0
-        self._last: int | None = None  # the item that is being worked on, or the last one that was
+        self._last: int | None = None  # the sequence number of the latest item
         self._suspense_timeout_ms = _context.suspense_timeout_ms.get()
         self._cursor = None if self._suspense_timeout_ms is None else _cursor(heard, source)
         if self._cursor is not None:
@@ -367,7 +374,7 @@ class StreamIterator(Generic[T_co]):
         raise _end_exception(inbox.end)
 
     def _wait(self) -> None:
-        """Gives the process up if nothing comes in time. The next attempt begins when there is another item."""
+        """Suspends if no item arrives in time. The next attempt starts when one does."""
         source = self._source
         item = source._start if self._last is None else self._last + source._step
         ready = self._context.ask("select", {
@@ -378,7 +385,7 @@ class StreamIterator(Generic[T_co]):
             self._context.suspend(None, None, {"stream_id": source.id, "sequence": item})
 
     def close(self) -> None:
-        """Ends the reading, so that the task that writes does not wait for it."""
+        """Unsubscribes, so that the writing task does not wait for this reader."""
         if self._cursor is not None:
             self._cursor.drop()
         if self._inboxes.pop(self._number, None) is not None and self._context.is_connected():
@@ -396,7 +403,7 @@ class StreamIterator(Generic[T_co]):
 
 
 def _end_exception(end: dict[str, Any]) -> BaseException:
-    """What a loop gets when there are no more items."""
+    """Returns the exception that ends the iteration."""
     reason, error = end.get("reason") or "complete", end.get("error")
     if reason == "complete":
         return StopIteration()
@@ -410,9 +417,10 @@ def _end_exception(end: dict[str, Any]) -> BaseException:
 
 
 async def _async_items(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
-    """The items for an event loop, which goes on while a thread waits for them.
+    """Yields the items without blocking the event loop.
 
-    Each reader has a thread of its own. Those that the loop shares are few, and all of them might wait for what a reader without one has to take.
+    Each reader has its own thread. The loop's shared pool is small, and could deadlock if all its
+    threads waited on a reader that has none.
     """
     import asyncio
     from concurrent.futures import ThreadPoolExecutor
@@ -424,7 +432,8 @@ async def _async_items(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
     thread = ThreadPoolExecutor(1, "stream")
     try:
         while True:
-            with _event_order.waiting() if cursor is None else nullcontext() as wait:  # a cursor skips items on replay
+            # A cursor skips items on replay.
+            with _event_order.waiting() if cursor is None else nullcontext() as wait:
                 taken = asyncio.get_running_loop().run_in_executor(thread, next, items, sentinel)
                 if wait is not None:
                     wait.is_for(name)

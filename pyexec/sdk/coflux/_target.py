@@ -1,4 +1,7 @@
-"""Targets: functions that run as executions of their own when they are called inside one."""
+"""Targets: functions that run as separate executions when they are called inside one.
+
+Stored pickles refer to _imported, _changed and _blank, and to the attributes of Target, by name.
+"""
 
 from __future__ import annotations
 
@@ -22,15 +25,16 @@ if TYPE_CHECKING:
     from coflux._options import Cache, Defer, Duration, Names, Retries, Streams, Tags
     from coflux._triggers import Source
 
-# The targets that importing a module makes, by module and name: executions of other processes find them again by that.
+# The targets defined at import time, by module and name. Executors look them up here.
 _importable: dict[tuple[str, str], Target[..., Any]] = {}
 
 
 class Target(Generic[P, T, C]):
-    """A task or workflow: what the decorators make of a function.
+    """A task or workflow: the object that the decorators return.
 
-    Call it like the function. In a run, the call becomes a step, and returns what the step returned or raises what it raised. Outside of a
-    run, the function simply runs in the process that calls it.
+    Call it like the function. In a run, the call becomes a step, and returns what the step returned
+    or raises what it raised. Outside of a run, the function simply runs in the process that calls
+    it.
     """
 
     __name__: str
@@ -41,21 +45,21 @@ class Target(Generic[P, T, C]):
     kind: str  # task | workflow
     parameters: Parameters
     options: Options
-    stub: bool  # stands for a function that other code has
-    limits: dict[str, int]  # of what its processes use
-    shared: list[tuple[str, dict[str, object]]]  # the names that its calls need, with how many may run at once or start in a time
-    needs: dict[str, int | float]  # the resources of a node that each of its executions has for itself
+    stub: bool  # declares a function that is defined elsewhere
+    limits: dict[str, int]  # resource limits of its processes
+    shared: list[tuple[str, dict[str, object]]]  # named concurrency and rate limits
+    needs: dict[str, int | float]  # the node resources that each execution reserves
     secrets: tuple[str, ...]  # names of the environment variables that its executions get
-    schedule: dict[str, object] | None  # when it starts by itself
-    on: Source | None  # what else starts it
-    watch: dict[str, object] | None  # what alerts look at
+    schedule: dict[str, object] | None
+    on: Source | None  # its trigger
+    watch: dict[str, object] | None  # alerting options
     share: list[str]  # the groups that may start it at the desk
     strict: bool  # a durable run of it fails instead of diverging
-    reuse: int  # how many of its calls may follow each other in one process; 0: each has its own
-    linger: float | None  # for how many seconds its threads may go on after the result; None: as the node says
-    original: Target[P, T] | None  # of one that with_... has made
+    reuse: int  # max calls per process; 0 disables reuse
+    linger: float | None  # seconds that threads may run after the result; None uses the node's
+    original: Target[P, T] | None  # set on copies made by with_...
     changed: tuple[str, ...]  # the options that with_... has set
-    refusal: str  # why it cannot run in a process of its own and what to write instead, "" if it can
+    refusal: str  # why it cannot run in its own process, with advice; "" if it can
 
     def __init__(self, fn: Callable[P, T], kind: str, name: str | None, module: str | None, options: dict[str, Any]) -> None:
         if not callable(fn) and not isinstance(fn, classmethod):
@@ -87,7 +91,7 @@ class Target(Generic[P, T, C]):
         if "recurrent" in self.options.flags and _yields(fn):
             raise TypeError(f"{self.name}: a {kind} with yield cannot be recurrent, as its result is a stream and never None. Call suspend() at its end")
         if importable:
-            _importable[self.module, self.name] = self  # of several the last, as with Python's own definitions
+            _importable[self.module, self.name] = self  # the last definition wins, as in Python
 
     @property
     def definition(self) -> dict[str, object]:
@@ -97,19 +101,22 @@ class Target(Generic[P, T, C]):
         return _manifest.describe_target(self)
 
     def wire(self) -> dict[str, object]:
-        """The options that are on, as both a submission and a manifest write them."""
+        """Returns the enabled options in the format of submissions and manifests."""
         options = self.options.wire()
         cache = self.options.cache
         if cache is not None and cache.code:
             if self.stub:
-                raise ValueError(f"{self.name}: a stub does not have the code that Cache(code=True) looks at. Use version=, or import the {self.kind} itself")
+                raise ValueError(f"{self.name}: a stub does not have the code that Cache(code=True) hashes. Use version=, or import the {self.kind} itself")
             from coflux._code import _hash
 
             options["cache"] = {**cache.wire(tuple(self.parameters.kinds)), "version": f"{cache.version or ''}+{_hash.digest(self.fn)}"}
         return options
 
     def submit(self, *args: P.args, **kwargs: P.kwargs) -> Execution[T]:
-        """Starts a call and returns its handle at once. Outside of a run, the function runs in a thread."""
+        """Starts a call and returns its handle at once.
+
+        Outside of a run, the function runs in a thread.
+        """
         if not _context.active():
             from coflux import _local
 
@@ -128,7 +135,7 @@ class Target(Generic[P, T, C]):
         return self._send(context, [context.serialize(value, given, keyed=True, canonical=canonical) for value in packed], **more)
 
     def _submit_batch(self, calls: list[tuple[Any, ...]], settings: dict[str, object]) -> Execution[Any]:
-        """Starts a step that makes several calls, one after the other: see _batch. For map() alone."""
+        """Submits a batch of calls as one step. Only map() uses this."""
         context = _context.current()
         if settings.get("single"):
             packed: list[Any] = [value for value, in calls]
@@ -138,7 +145,10 @@ class Target(Generic[P, T, C]):
         return self._send(context, [given, context.serialize(settings)], items=len(calls))
 
     def _is_matched(self, context: _context.Context) -> bool:
-        """Whether the engine may compare the call with others. A workflow may be registered with a cache."""
+        """Reports whether the engine may compare the call with others.
+
+        A workflow may be registered with a cache.
+        """
         options = self.options
         return bool(context.durable_run or context.memo or options.cache or options.memo or options.defer or self.kind == "workflow")
 
@@ -147,7 +157,7 @@ class Target(Generic[P, T, C]):
         group_id = _context.group_id.get()
         if group_id is not None:
             params["group_id"] = group_id
-        if self.kind == "workflow":  # an option that is not sent is the one with which the workflow is registered
+        if self.kind == "workflow":  # omitted options default to the registered ones
             params.update(dict.fromkeys(self.changed))
         params.update(self.wire())
         return Execution(None, self.module, self.name, _submission=context.submit(params))
@@ -157,7 +167,8 @@ class Target(Generic[P, T, C]):
         value: Any
         if _context.active():
             if awaited:
-                self.parameters.pack(self.name, args, kwargs)  # a wrong call raises here, as Python's own
+                # A bad call raises at once, as in plain Python.
+                self.parameters.pack(self.name, args, kwargs)
                 value = self._awaited(args, kwargs)
             elif (history := _context.current().history) is not None and history.would_block():
                 value = self._submit(args, kwargs, blocks=True).result()
@@ -172,20 +183,25 @@ class Target(Generic[P, T, C]):
         return value  # type: ignore[no-any-return]
 
     def map(self, *iterables: Iterable[Any], chunksize: int | None = None, return_exceptions: bool = False) -> list[T]:
-        """The results for each of the items, in their order. With several iterables, the function gets an item of each, as with Python's own map.
+        """Calls the target for each item in parallel, and returns the results in order.
 
-        Each item has a step and a process of its own, up to some hundred. If there are more and they are quick, a step takes those of about a
-        second, one after the other.
+        With several iterables, the function gets an item of each, as with Python's own map.
 
-        chunksize: how many items a step takes. With 1, each has a process of its own, however many there are.
-        return_exceptions: whether exceptions are put among the results. Without it, map() raises the first one.
+        Each item has a step and a process of its own, up to a few hundred. If there are more and
+        they are quick, they are batched, about a second's worth to a step.
+
+        chunksize: how many items a step takes. With 1, each has a process of its own, however many
+            there are.
+        return_exceptions: whether exceptions are put among the results. Without it, map() raises
+            the first one.
         """
         return list(self.imap(*iterables, chunksize=chunksize, return_exceptions=return_exceptions))
 
     def imap(self, *iterables: Iterable[Any], chunksize: int | None = None, return_exceptions: bool = False) -> Iterator[T]:
-        """The same as map(), but an iterator that gives each result as soon as it and those before it are there.
+        """Like map(), but yields each result as soon as it and all earlier ones are available.
 
-        It takes the items bit by bit, so they may come from an endless generator or a stream. What is not over is cancelled when the loop is left.
+        It consumes the items lazily, so they may come from an endless generator or a stream.
+        Unfinished calls are cancelled when the loop is left.
 
         chunksize: as for map().
         return_exceptions: as for map().
@@ -199,7 +215,9 @@ class Target(Generic[P, T, C]):
         return self._map_locally(zip(*iterables), return_exceptions)
 
     def _map_locally(self, calls: Iterable[tuple[Any, ...]], return_exceptions: bool) -> Iterator[T]:
-        """map() outside of a run: in the thread of the caller, for debuggers and for connections that belong to a thread."""
+        """Runs map() outside of a run, in the caller's thread for debuggers and thread-bound
+        connections.
+        """
         for args in calls:
             try:
                 yield self._call_locally(args, {})
@@ -209,14 +227,14 @@ class Target(Generic[P, T, C]):
                 yield exc  # type: ignore[misc]
 
     def _recorded(self, args: Any, kwargs: Any, awaited: bool) -> Any:
-        """Under 'coflux fix', a list with the result that the call had in the mesh, if it had one."""
+        """Returns [recorded result] under 'coflux fix', if there is one."""
         fix = sys.modules.get("coflux._runtime._fix")
         return fix and fix.recorded(self, args, kwargs, awaited)
 
     def _call_locally(self, args: Any, kwargs: Any) -> Any:
-        """The value of a call outside of a run."""
+        """Runs a call outside of a run."""
         if _in_loop() and _is_async(self.fn):
-            return self.submit(*args, **kwargs).result()  # another thread has a loop for it
+            return self.submit(*args, **kwargs).result()  # run it in another thread's event loop
         if found := self._recorded(args, kwargs, False):
             return found[0]
         from coflux import _local
@@ -230,7 +248,10 @@ class Target(Generic[P, T, C]):
             raise
 
     async def _awaited(self, args: Any, kwargs: Any) -> T:
-        """A call of an async function: as with Python's own it begins when it is awaited, and is cancelled with its task."""
+        """Calls an async target.
+
+        Like a coroutine, it starts when awaited and is cancelled with its task.
+        """
         import asyncio
 
         handle = self.submit(*args, **kwargs)
@@ -251,16 +272,18 @@ class Target(Generic[P, T, C]):
     def __get__(self, instance: object, owner: type | None = None) -> Target[P, T, C]:
         if instance is None or not self.refusal:
             return self
-        method: Any = type(self.submit)  # outside of a run it is called with its object, as any method
+        method: Any = type(self.submit)  # outside of a run it binds like any method
         return method(self, instance)  # type: ignore[no-any-return]
 
     def __reduce__(self) -> tuple[object, ...] | str:
-        """Other processes import the target, as they do functions."""
+        """Pickles the target by reference, like a function."""
         if self.original is not None:
             return _changed, (self.original, self.options, self.changed)
-        if self.module == "__main__" and "cloudpickle" in sys._getframe(1).f_globals.get("__name__", ""):  # joblib's processes do not import the script
+        if self.module == "__main__" and "cloudpickle" in sys._getframe(1).f_globals.get("__name__", ""):
+            # joblib's processes do not import the script.
             return _blank, (), dict(vars(self))
-        if self.stub or self.module == "__main__" and not self.refusal:  # a script's, which other processes find as its functions
+        if self.stub or self.module == "__main__" and not self.refusal:
+            # Pickled by name, like the script's functions.
             return self.__qualname__
         problem = self.problem()
         if problem:
@@ -271,56 +294,57 @@ class Target(Generic[P, T, C]):
         return f"<{self.kind} {self.module}/{self.name}>"
 
     def with_cache(self, cache: bool | Duration | Cache) -> Self:
-        """The same target with another cache: `build.with_cache(3600)(part)`.
+        """Returns the same target with another cache: `build.with_cache(3600)(part)`.
 
         cache: as for a task.
         """
         return self._with(cache=cache)
 
     def with_retries(self, retries: int | bool | Retries) -> Self:
-        """The same target with other retries: `build.with_retries(3)(part)`.
+        """Returns the same target with other retries: `build.with_retries(3)(part)`.
 
         retries: as for a task.
         """
         return self._with(retries=retries)
 
     def with_defer(self, defer: bool | Defer) -> Self:
-        """The same target with another rule for calls that wait to start.
+        """Returns the same target with another rule for calls that wait to start.
 
         defer: as for a task.
         """
         return self._with(defer=defer)
 
     def with_memo(self, memo: bool | Names) -> Self:
-        """The same target with another rule for equal calls in one run.
+        """Returns the same target with another rule for equal calls in one run.
 
         memo: as for a task.
         """
         return self._with(memo=memo)
 
     def with_delay(self, delay: Duration) -> Self:
-        """The same target with another delay.
+        """Returns the same target with another delay.
 
         delay: as for a task.
         """
         return self._with(delay=delay)
 
     def with_timeout(self, timeout: Duration) -> Self:
-        """The same target with another timeout: `build.with_timeout(60)(part)`.
+        """Returns the same target with another timeout: `build.with_timeout(60)(part)`.
 
         timeout: as for a task.
         """
         return self._with(timeout=timeout)
 
     def with_requires(self, requires: Tags | None) -> Self:
-        """The same target with other tags that the node has to provide.
+        """Returns the same target with other tags that the node has to provide.
 
         requires: as for a task. None means that it may run anywhere.
         """
         return self._with(requires=requires)
 
     def with_streams(self, streams: Streams) -> Self:
-        """The same target with other settings for its streams: `readings.with_streams(Streams(buffer=50))("roof")`.
+        """Returns the same target with other settings for its streams:
+        `readings.with_streams(Streams(buffer=50))("roof")`.
 
         streams: as for a task.
         """
@@ -332,7 +356,7 @@ class Target(Generic[P, T, C]):
         return _changed(self.original or self, self.options.replaced(**changes), (*self.changed, *changes))  # type: ignore[return-value]
 
     def problem(self) -> str:
-        """Why other processes cannot run the target, with the way out; "" if they can."""
+        """Returns why other processes cannot run the target, with advice, or "" if they can."""
         found = _importable.get((self.module, self.name))
         if self.refusal:
             why = self.refusal
@@ -349,19 +373,19 @@ class Target(Generic[P, T, C]):
 
 
 def find(module: str, name: str) -> Target[..., Any] | None:
-    """The target that importing the module has made under that name."""
+    """Returns the target that the module defined under this name at import time."""
     return _importable.get((module, name))
 
 
 def importable() -> list[Target[..., Any]]:
-    """All targets that this process has imported, whichever module brought them in."""
+    """Returns the targets of all imported modules."""
     return [target for (module, _), target in sorted(_importable.items()) if module in sys.modules]
 
 
 def _defining_module(fn: Any) -> tuple[str, bool]:
-    """The module whose import makes the function, and whether that import is under way.
+    """Returns the module whose import defines the target, and whether that import is in progress.
 
-    It is the function's own module, except where one module makes a target of another one's function.
+    It is the function's own module, unless one module decorates another one's function.
     """
     if _is_importing(fn.__module__):
         return fn.__module__, True
@@ -418,11 +442,13 @@ def _unsupported_reason(fn: Any, kind: str, name: str) -> str:
 
 
 def _is_async(fn: Any) -> bool:
-    return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x80)  # inspect.CO_COROUTINE
+    # inspect.CO_COROUTINE.
+    return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x80)
 
 
 def _yields(fn: Any) -> bool:
-    return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x220)  # inspect.CO_GENERATOR, CO_ASYNC_GENERATOR
+    # inspect.CO_GENERATOR, CO_ASYNC_GENERATOR.
+    return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x220)
 
 
 def _in_loop() -> bool:
@@ -431,7 +457,7 @@ def _in_loop() -> bool:
 
 
 def _is_awaited(frame: FrameType) -> bool:
-    """Whether the code that calls an async target there wants a coroutine, and not the value."""
+    """Reports whether the call site of an async target expects a coroutine instead of the value."""
     if "asyncio" not in sys.modules:
         return False
     from coflux import _async_calls
@@ -447,9 +473,9 @@ def _any_signature(*args: object, **kwargs: object) -> None:
 
 
 def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, object]) -> Any:
-    """Calls a function here; a coroutine is run to its end in a fresh event loop.
+    """Calls a function in this process, and runs a coroutine to completion in a new event loop.
 
-    Where a loop runs already the coroutine is returned to the caller, which can await it.
+    If a loop is already running, the coroutine is returned for the caller to await.
     """
     value = fn(*args, **kwargs)
     if hasattr(type(value), "cr_await") and not _in_loop():  # a coroutine
@@ -466,8 +492,10 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
 
 
 def _is_unpicklable_iterator(value: Any) -> bool:
-    """Whether an iterator, such as a reader of the module csv, cannot leave its process, although its items may."""
-    if type(value).__module__ in ("builtins", "itertools", "_io", "sqlite3") or hasattr(value, "fileno"):  # those of sqlite3 stay in their thread, too
+    """Reports whether an iterator, such as a csv reader, is unpicklable and so should be streamed.
+    """
+    # sqlite3 cursors are also bound to their thread.
+    if type(value).__module__ in ("builtins", "itertools", "_io", "sqlite3") or hasattr(value, "fileno"):
         return False
     from coflux._serialization import _fragments
 

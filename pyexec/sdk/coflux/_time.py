@@ -15,12 +15,14 @@ if TYPE_CHECKING:
     from coflux._durable._history import History
     from coflux._options import Duration
 
-# Seconds from which a sleep of a durable workflow gives up its process.
+# Seconds from which a sleep of a durable workflow releases its process.
 SUSPEND_THRESHOLD = 10.0
 
 
 def now() -> datetime:
-    """Returns the current time in UTC. When a durable run resumes, each call returns the same time again."""
+    """Returns the current time in UTC. When a durable run resumes, each call returns the same time
+    again.
+    """
     history = _history("now()")
     microseconds = time.time_ns() // 1000 if history is None else history.now()
     return datetime(1970, 1, 1, tzinfo=timezone.utc) + timedelta(microseconds=microseconds)
@@ -29,10 +31,11 @@ def now() -> datetime:
 def sleep(duration: Duration | datetime) -> None:
     """Waits without holding a slot, and continues on the next line.
 
-    When a durable run resumes, only the remaining time is waited for. For a wait of 10 seconds or more, a durable workflow gives up its
-    process, and is replayed when the time has passed.
+    When a durable run resumes, only the remaining time is waited for. For a wait of 10 seconds or
+    more, a durable workflow releases its process, and is replayed when the time has passed.
 
-    duration: how long to wait, such as 30 or "3d", or the datetime until which to wait. One without a time zone is local time.
+    duration: how long to wait, such as 30 or "3d", or the datetime until which to wait. One without
+        a time zone is local time.
     """
     sleep_until(_end(duration, True)[0])
 
@@ -51,7 +54,9 @@ def sleep_until(end: float) -> None:
 
 
 async def asleep(duration: Duration | datetime) -> None:
-    """The same as sleep(), while the event loop continues. The process is only given up if all coroutines sleep.
+    """The same as sleep(), while the event loop continues.
+
+    The process is only released if all coroutines sleep.
 
     duration: as for sleep().
     """

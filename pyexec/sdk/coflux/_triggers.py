@@ -1,4 +1,4 @@
-"""What starts a workflow when something happens: @workflow(on=...). Nodes look at files themselves; _looks runs the functions."""
+"""Triggers: @workflow(on=...). Nodes poll files themselves; _runtime/_poll.py runs functions."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from coflux._decorators import Decorator
     from coflux._options import Duration, Names, Tags
 
-# The batch without a limit.
+# The batch size that means no limit.
 ALL = -1
 
 
@@ -29,7 +29,7 @@ class Source:
         self.settings: dict[str, Any] = {"kind": kind, "what": what, **settings}
 
     def wire(self, target: Target[..., Any]) -> dict[str, object]:
-        """The source of a workflow, as a manifest has it."""
+        """Returns the source in manifest format."""
         out = dict(self.settings)
         out["bare"] = out.get("bare") or not target.parameters.kinds
         if out["kind"] == "finished":
@@ -44,7 +44,8 @@ class Source:
 
 
 class Trigger(Source):
-    """A function that looks for new things: what @trigger makes of it. Call it like the function, for example in tests."""
+    """A polling function, as @trigger returns it. Call it like the function, for example in tests.
+    """
 
     remember = 0  # milliseconds
 
@@ -81,22 +82,31 @@ def new_files(
 ) -> Source:
     """Starts a workflow for each new or changed file: `@workflow(on=new_files("/drop/*.csv"))`.
 
-    The first parameter of the workflow gets the path. If it is annotated as `File`, it gets a copy of the file, on whichever node the workflow runs.
+    The first parameter of the workflow gets the path. If it is annotated as `File`, it gets a copy
+    of the file, on whichever node the workflow runs.
 
-    patterns: whole paths with `*`, `?`, `[...]` and `**`, or `s3://bucket/prefix/*.csv`. One that ends with a slash means all files of that folder.
-    node: the name of the node that has the folder. Without it, all nodes that serve the module are expected to see the same folder.
+    patterns: whole paths with `*`, `?`, `[...]` and `**`, or `s3://bucket/prefix/*.csv`. One that
+        ends with a slash means all files of that folder.
+    node: the name of the node that has the folder. Without it, all nodes that serve the module are
+        expected to see the same folder.
     every: the polling interval.
-    rest: how long the size and the time of a file must stay the same before it counts as complete: 10 seconds if not given, and 0 for S3. Give 0 if
-        files get their names when they are complete.
-    marker: the file that says that others are complete: a suffix such as ".done", or a name such as "_SUCCESS", which applies to its folder and
-        all folders below. With a marker, rest is an additional wait.
-    batch: True gives one run a list of all new files, and a number gives each run a list of at most so many.
+    rest: how long the size and the time of a file must stay the same before it counts as complete:
+        10 seconds if not given, and 0 for S3. Give 0 if files get their names when they are
+        complete.
+    marker: the file that marks others as complete: a suffix such as ".done", or a name such as
+        "_SUCCESS", which applies to its folder and all folders below. With a marker, rest is an
+        additional wait.
+    batch: True gives one run a list of all new files, and a number gives each run a list of at most
+        that many.
     existing: whether the files that the first poll finds get runs, too.
-    exclude: patterns of files and folders that get no runs, such as "done" or "*.bak". They match at any depth, unless they begin with a slash.
-    identity: with "content", a file gets no run if the same content has had one, so that moves and restored backups are ignored.
-    name: identifies the trigger in its workspace, so that it keeps its state when the workflow or the module is renamed.
-    expect: a cron expression, such as "0 8 * * *". If nothing has arrived by such a time, alerts for 'missed' say so. It follows the timezone
-        and the calendar of the workflow.
+    exclude: patterns of files and folders that get no runs, such as "done" or "*.bak". They match
+        at any depth, unless they begin with a slash.
+    identity: with "content", a file gets no run if the same content has had one, so that moves and
+        restored backups are ignored.
+    name: identifies the trigger in its workspace, so that it keeps its state when the workflow or
+        the module is renamed.
+    expect: a cron expression, such as "0 8 * * *". If nothing has arrived by such a time, alerts
+        for 'missed' say so. It follows the timezone and the calendar of the workflow.
     """
     if not patterns:
         raise TypeError('new_files() needs a pattern, such as "/drop/*.csv"')
@@ -116,12 +126,15 @@ def new_files(
 
 
 def finished(*workflows: str | Target[..., Any], failed: bool = False, result: bool = True, name: str | None = None, expect: str | None = None) -> Source:
-    """Starts a workflow each time that a run of another one has succeeded: `@workflow(on=finished("etl.load"))`.
+    """Starts a workflow each time that a run of another one has succeeded:
+    `@workflow(on=finished("etl.load"))`.
 
     The first parameter of the workflow gets the result.
 
-    workflows: the other ones: the workflows themselves, "module.name", or only the name if the module is the same.
-    failed: start when a run has failed for good, instead. The parameter gets a dict with `run`, `workflow` and `error`.
+    workflows: the other ones: the workflows themselves, "module.name", or only the name if the
+        module is the same.
+    failed: start when a run has failed after all retries, instead. The parameter gets a dict with
+        `run`, `workflow` and `error`.
     result: with False, no parameter gets anything.
     name: as for `new_files`.
     expect: as for `new_files`.
@@ -144,18 +157,23 @@ def trigger(
     name: str | None = None,
     expect: str | None = None,
 ) -> Trigger:
-    """Makes a function poll for new things. `@workflow(on=function)` starts a run for each thing in the list that it returns.
+    """Makes a function poll for new events.
 
-    If the function has a parameter, it gets a dict that the mesh keeps from poll to poll, and returns only what is new. A function without
-    a parameter returns all that is there, and new is what it did not return the time before.
+    `@workflow(on=function)` starts a run for each event in the list that it returns.
+
+    If the function has a parameter, it gets a dict that the mesh keeps from poll to poll, and
+    returns only what is new. A function without a parameter returns everything, and events that it
+    did not return in the previous poll count as new.
 
     fn: the function, if `@trigger` is written without parentheses.
     every: the polling interval.
     timeout: the time after which a poll is ended and has failed.
-    batch: True gives one run a list of all new things, and a number gives each run a list of at most so many.
+    batch: True gives one run a list of all new events, and a number gives each run a list of at
+        most that many.
     requires: tags of the nodes that can poll; by default, those of the workflow.
     secrets: names of secrets that the function finds in os.environ.
-    remember: for a function without a parameter, how long a thing that it no longer returns is not new when it comes back, such as "30d".
+    remember: for a function without a parameter, how long an event that has disappeared is
+        remembered, so that it does not count as new when it comes back, such as "30d".
     name: as for `new_files`.
     expect: as for `new_files`.
     """
@@ -174,16 +192,19 @@ def trigger(
             raise TypeError(f"remember is for a function without a parameter: {made.__name__} decides with its state what is new")
         return made
 
-    return decorate if fn is None else decorate(fn)  # type: ignore[return-value]  # to type checkers, a call of a Trigger gives anything
+    # Type checkers treat a call of a Trigger as Any.
+    return decorate if fn is None else decorate(fn)  # type: ignore[return-value]
 
 
 def expects(on: object) -> bool:
-    """Whether a trigger has expect=, which uses the time zone and the calendar of its workflow."""
+    """Reports whether a trigger has expect=, which uses the time zone and the calendar of its
+    workflow.
+    """
     return isinstance(on, Source) and bool(on.settings.get("expect"))
 
 
 def started_by(on: object, decorator: Decorator, calendar: dict[str, object]) -> Decorator:
-    """The decorator of a workflow with on=. calendar has the settings for expect=."""
+    """Wraps the decorator of a workflow with on=. calendar has the settings for expect=."""
     if isinstance(on, (list, tuple)):
         raise TypeError("on= takes one trigger. new_files() and finished() take several patterns or workflows; for other mixtures, write a small workflow for each")
     if isinstance(on, Target):
@@ -199,7 +220,7 @@ def started_by(on: object, decorator: Decorator, calendar: dict[str, object]) ->
         if names and not bare and target.parameters.kinds[names[0]] not in (_POSITIONAL_OR_KEYWORD - 1, _POSITIONAL_OR_KEYWORD, _KEYWORD_ONLY):
             raise TypeError(f"{target.name} has a trigger, so it needs an ordinary first parameter for what is new")
         if on.settings["kind"] == "finished" and {target.name, f"{target.module}/{target.name}"} & set(on.settings["what"]):
-            raise ValueError(f"{target.name} would start itself for ever: use recurrent=True or a schedule for that")
+            raise ValueError(f"{target.name} would start itself forever: use recurrent=True or a schedule for that")
         _needs_defaults(f"{target.name} has a trigger", target.parameters, names if bare else names[1:])
         target.on = on
         if calendar:
@@ -219,7 +240,7 @@ def _needs_defaults(because: str, parameters: Parameters, names: list[str]) -> N
 def _pattern(pattern: object) -> str:
     text = os.fspath(pattern) if isinstance(pattern, (str, os.PathLike)) else None
     if not isinstance(text, str):
-        raise TypeError(f'a pattern is a text or a Path, such as "/drop/*.csv", not {pattern!r}')
+        raise TypeError(f'a pattern is a string or a Path, such as "/drop/*.csv", not {pattern!r}')
     text = os.path.expanduser(text)
     if not text.startswith(("/", "s3://")):
         raise ValueError(f"{text!r} has to begin with / or s3://, because each node has another current directory. Beside the module, it is Path(__file__).parent / {text!r}")
@@ -235,7 +256,7 @@ def _exclusions(exclude: object) -> list[str]:
 
 
 def _common(name: object, expect: object) -> dict[str, object]:
-    """The options that all kinds of triggers have. The node checks the cron expression."""
+    """Validates the options that all triggers share. The node checks the cron expression."""
     if name is not None and (not isinstance(name, str) or not name.strip()):
         raise TypeError(f'the name of a trigger is a string, such as "invoices", not {name!r}')
     if expect is not None and (not isinstance(expect, str) or not expect.strip()):
@@ -264,12 +285,12 @@ def _batch(batch: object) -> int:
     if batch is True:
         return ALL
     if not isinstance(batch, int) or batch < 0:
-        raise ValueError(f"batch is True, or how many things a run gets at most, not {batch!r}")
+        raise ValueError(f"batch is True, or how many events a run gets at most, not {batch!r}")
     return int(batch)
 
 
 def _takes_files(target: Target[..., Any]) -> bool:
-    """Whether the first parameter is annotated with File or Asset, or a list of them."""
+    """Reports whether the first parameter is annotated with File or Asset, or a list of them."""
     import typing
 
     from coflux._signatures._annotations import _evaluated, _raw

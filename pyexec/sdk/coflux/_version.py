@@ -1,8 +1,8 @@
-"""The version of the package and of the protocol generation it speaks."""
+"""The versions of the package and of its protocol."""
 
 __version__ = "0.11.0"
 
 API_VERSION = "0.11"
 
-# By this line a node tells this package from others of the same name.
+# A node recognizes this package by this line, among others of the same name.
 PROJECT = "coflux-node"

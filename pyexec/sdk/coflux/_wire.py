@@ -17,16 +17,19 @@ _files = count(1)
 
 
 class Unpicklable(Exception):
-    """Says what a value is that cannot be passed on, and what to write instead."""
+    """A value cannot be serialized. The message describes it and gives advice."""
 
 
 def ordered(values: Iterable[Any]) -> list[Any]:
-    """Equal sets, or the keys of equal dicts, in the same order; texts in the order in which the engine sorts them."""
+    """Sorts set items or dict keys deterministically. Strings sort as they do in the engine."""
     return sorted(values, key=None if set(map(type, values)) == {str} else repr)
 
 
 def sha256(data: bytes | bytearray) -> str:
-    """The hex digest. Importing hashlib takes a millisecond, which pays off only for large data."""
+    """Returns the hex digest.
+
+    Importing hashlib takes a millisecond, which pays off only for large data.
+    """
     name = "_sha2" if sys.version_info >= (3, 12) else "_sha256"
     try:
         module = __import__("hashlib" if len(data) > 1 << 18 or "hashlib" in sys.modules else name)
@@ -36,8 +39,8 @@ def sha256(data: bytes | bytearray) -> str:
 
 
 def write_file(data: bytes | bytearray, directory: str, suffix: str) -> str:
-    """A new file that the engine takes over when it is sent."""
-    if not os.path.isdir(directory):  # it is made for the first one
+    """Writes a new file, which the engine takes over when it is sent."""
+    if not os.path.isdir(directory):  # created on first use
         os.makedirs(directory, 0o700, exist_ok=True)
     path = os.path.join(directory, f"coflux_{os.getpid()}_{next(_files)}_{os.urandom(4).hex()}{suffix}")
     with open(path, "xb", opener=_private) as file:
@@ -50,13 +53,13 @@ def _private(path: str, flags: int) -> int:
 
 
 def is_exact(value: dict[str, Any]) -> bool:
-    """Whether a value lies beside its JSON as Python has pickled it."""
+    """Reports whether a wire value has an exact pickle attached."""
     references = value.get("references") or [[]]
     return "exact" in value or references[-1][:2] == ["fragment", "exact"]
 
 
 def plain(value: dict[str, Any] | None) -> Any:
-    """The JSON of a wire value as it is."""
+    """Returns the undecoded JSON of a wire value."""
     if value is None or value.get("type") not in ("inline", "file"):
         return None
     if value["type"] == "inline":
@@ -66,10 +69,10 @@ def plain(value: dict[str, Any] | None) -> Any:
 
 
 def parse_temporal(value: Any, kind: Any) -> Any:
-    """The date, time or datetime that a text stands for, if that is what is wanted."""
+    """Parses an ISO string if kind is date, time or datetime. Otherwise it returns the value."""
     if kind not in _temporal_types() or not isinstance(value, str):
         return value
-    if value.endswith("Z"):  # Python 3.10 does not know it
+    if value.endswith("Z"):  # Python 3.10 cannot parse the Z
         value = value[:-1] + "+00:00"
     return kind.fromisoformat(value)
 

@@ -1,6 +1,7 @@
 """Shell commands as runs: 'coflux-node --repo coflux.shell' serves them.
 
-'coflux schedules import crontab' makes schedules of them, and 'coflux submit coflux.shell/run COMMAND' starts one.
+'coflux schedules import crontab' makes schedules of them, and 'coflux submit coflux.shell/run
+COMMAND' starts one.
 """
 
 from __future__ import annotations
@@ -14,19 +15,21 @@ import tempfile
 
 from coflux import workflow
 
-_FILES = ("/etc/locale.conf", "/etc/environment", "/etc/default/locale")  # what cron's jobs get of them, by way of PAM or systemd
+# Cron jobs get these through PAM or systemd.
+_FILES = ("/etc/locale.conf", "/etc/environment", "/etc/default/locale")
 
 _QUOTED = r"""\\.|'[^']*'|"(?:[^"\\]|\\.)*\""""
 
-# The tests with which a command begins, each with the && behind it.
+# The leading tests of a command, each followed by &&.
 _TESTS = re.compile(rf"""(?:\s*(?:test|\[\[?)\s(?:[^'"\\&;\n]|{_QUOTED})*&&)+""")
 
-# What runs, or may, although a test was false. In a command that depends on the test, a word of the shell follows each semicolon.
+# Matches what may run even if a test is false. In a command that depends on the test, a shell
+# keyword follows each semicolon.
 _REGARDLESS = re.compile(r"\n|\|\||(?:;|(?<![>&])&(?![>&]))\s*(?!\s|$|\}|(?:then|elif|else|fi|do|done|esac)\b)")
 
 
 class CommandFailed(subprocess.CalledProcessError):
-    """Its text begins with the last line that the command wrote to stderr, which usually is the reason."""
+    """Its message starts with the command's last line on stderr, which is usually the reason."""
 
     def __str__(self) -> str:
         return f"{self.stderr} (exit status {self.returncode})" if self.stderr and self.returncode > 0 else super().__str__()
@@ -34,16 +37,18 @@ class CommandFailed(subprocess.CalledProcessError):
 
 @workflow
 def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
-    """Runs a shell command as cron does: in the home directory of the node's user, with /bin/sh, PATH=/usr/bin:/bin and env.
+    """Runs a shell command as cron does: in the home directory of the node's user, with /bin/sh,
+    PATH=/usr/bin:/bin and env.
 
-    The logs have its output. The run fails if the exit status is not 0, unless the command is like 'test -x FILE && FILE'
-    and the test is false. What the command leaves in the background goes on until the node ends.
+    The logs have its output. The run fails if the exit status is not 0, unless the command is like
+    'test -x FILE && FILE' and the test is false. What the command leaves in the background
+    continues until the node ends.
     """
     from coflux import _background
 
     user = pwd.getpwuid(os.getuid())
     variables = _machine() | {"HOME": user.pw_dir, "USER": user.pw_name, "SHELL": "/bin/sh", "PATH": "/usr/bin:/bin"} | env
-    variables["LOGNAME"] = user.pw_name  # cron lets nobody change it
+    variables["LOGNAME"] = user.pw_name  # cron does not let jobs override it
     home = variables["HOME"] if os.path.isdir(variables["HOME"]) else "/"
     tests = _TESTS.match(command)
     if tests and _REGARDLESS.search(re.sub(_QUOTED, "", command)):
@@ -52,7 +57,8 @@ def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
         given.write(stdin.encode())
         given.seek(0)
         text, passed = command, os.path.join(folder, "passed")
-        if tests:  # the exit status 1 may also be that of what follows them
+        if tests:
+            # Exit status 1 may also come from the command after the tests.
             text = f"{tests[0]} : > {shlex.quote(passed)} && {command[tests.end() :]}"
         status, last = _background.run([variables["SHELL"], "-c", text], env=variables, cwd=home, stdin=given)
         if status == 1 and tests and not os.path.exists(passed):
@@ -64,12 +70,14 @@ def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
 
 @workflow
 def whoami() -> str:
-    """Gives the name of the user as whom commands run here. 'coflux schedules import crontab' asks for it."""
+    """Returns the name of the user that commands run as. 'coflux schedules import crontab' calls
+    it.
+    """
     return pwd.getpwuid(os.getuid()).pw_name
 
 
 def _machine() -> dict[str, str]:
-    """The variables that a machine gives to all its users, such as LANG and http_proxy."""
+    """Returns the system-wide environment variables, such as LANG and http_proxy."""
     found = {}
     for name in _FILES:
         try:

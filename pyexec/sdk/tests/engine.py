@@ -1,4 +1,6 @@
-"""A fake engine at the other end of the pipes: it notes what it is told and answers what the test wants."""
+"""A fake engine at the other end of the pipes: it notes what it is told and answers what the test
+wants.
+"""
 
 import json
 import os
@@ -17,7 +19,9 @@ class Refusal(Exception):
 
 
 class EngineTest(unittest.TestCase):
-    """self.answers maps a method to a function of its params; self.said is every message, without the execution's id."""
+    """self.answers maps a method to a function of its params; self.said is every message, without
+    the execution's id.
+    """
 
     def setUp(self):
         read, out = os.pipe()

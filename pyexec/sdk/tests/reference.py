@@ -1,6 +1,7 @@
 """Prints the reference of the package as Markdown, from its docstrings and signatures.
 
-A docstring explains an argument in a line of its own, "name: what it is", whose further lines are indented.
+A docstring explains an argument in a line of its own, "name: what it is", whose further lines are
+indented.
 """
 
 from __future__ import annotations
@@ -12,7 +13,8 @@ from pathlib import Path
 
 PACKAGE = Path(__file__).parent.parent / "coflux"
 
-# What each section has, in its order. Target is what the decorators make, and Handle what Execution and Input share.
+# What each section has, in its order. Target is what the decorators make, and Handle what Execution
+# and Input share.
 SECTIONS = {
     "Tasks and workflows": ["task", "workflow", "stub", "Target"],
     "Options": ["Retries", "Cache", "Defer", "Streams"],
@@ -34,17 +36,18 @@ SECTIONS = {
     "From other programs": ["Client", "Run", "Cost"],
 }  # fmt: skip
 INNER = {"Target": "_target", "Handle": "_handles"}  # which the package does not export
-MADE = ("Target", "Handle", "Run", "Execution", "Input", "Asset", "AssetEntry", "AssetMetadata", "ModelSchema", "Stream", "StreamIterator")  # by the package alone
+# By the package alone.
+MADE = ("Target", "Handle", "Run", "Execution", "Input", "Asset", "AssetEntry", "AssetMetadata", "ModelSchema", "Stream", "StreamIterator")
 INTERNAL = ("Target.definition", "Target.problem", "Cache.wire", "Target.wire", "Defer.wire", "Retries.wire", "Streams.wire", "Retries.accepts", "Handle.add_done_callback",
             "MetricGroup.wire", "MetricScale.wire")  # fmt: skip
 
 HEAD = """# Python reference
 
-Everything that `import coflux` gives. [Writing workflows](python.md) explains how the parts work together.
+Everything that `import coflux` provides. [Writing workflows](python.md) explains how the parts work together.
 
-In the types below, a `Duration` is a number of seconds, a text such as `"30s"`, `"15m"`, `"1h30m"` or `"2d"`, or a `datetime.timedelta`.
-`Names` are names of parameters: a list, or a text with commas.
-`Tags` map a name to a text, to `True` or `False`, or to several texts of which one has to fit: `{"gpu": True, "region": ["eu", "us"]}`.
+In the types below, a `Duration` is a number of seconds, a string such as `"30s"`, `"15m"`, `"1h30m"` or `"2d"`, or a `datetime.timedelta`.
+`Names` are names of parameters: a list, or a comma-separated string.
+`Tags` map a name to a string, to `True` or `False`, or to several strings of which one has to match: `{"gpu": True, "region": ["eu", "us"]}`.
 """
 
 

@@ -43,7 +43,8 @@ class SubmitTest(EngineTest):
         self.assertEqual(sent[2]["arguments"][0]["references"], [["execution", "R:3:1", __name__, "add"]])
         self.assertEqual((sent[2]["group_id"], sent[2]["memo"], "retries" in sent[2]), (1, False, False))
         self.assertEqual(sent[3], {"module": __name__, "target": "flow", "type": "workflow", "arguments": []})
-        self.assertEqual(sent[4], {**sent[3], "retries": None, "timeout": 5000})  # not the registered retries
+        # Not the registered retries.
+        self.assertEqual(sent[4], {**sent[3], "retries": None, "timeout": 5000})
         self.assertEqual(self.sent("register_group"), [{"group_id": 0, "name": "g"}, {"group_id": 1, "name": None}])
 
     def test_arguments_keep_their_order_and_equal_ones_have_equal_keys(self):

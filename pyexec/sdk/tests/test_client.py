@@ -25,7 +25,10 @@ Point = collections.namedtuple("Point", "x y")
 
 
 class Mesh:
-    """What all nodes know. A workflow returns its first argument; slow ones end when they are released."""
+    """What all nodes know.
+
+    A workflow returns its first argument; slow ones end when they are released.
+    """
 
     def __init__(self, nodes=1):
         self.runs = {}  # by the id of the request
@@ -56,7 +59,9 @@ class Mesh:
         return getattr(self, path[5:])(body)
 
     def read_stream(self, workspaceId, streamId, timeoutMs, **query):
-        """Ten numbers, in pages of four, with pauses in which there is nothing new; then an end, which the id of the stream has."""
+        """Ten numbers, in pages of four, with pauses in which there is nothing new; then an end,
+        which the id of the stream has.
+        """
         first = int(query["from"])
         self.polls += 1
         count = 0 if self.polls % 2 else min(4, 10 - first)
@@ -200,7 +205,7 @@ class ClientTest(unittest.TestCase):
         with mesh.changed:
             self.assertTrue(mesh.changed.wait_for(lambda: mesh.polls, 30))
         mesh.nodes[0].close()
-        with self.assertRaisesRegex(TimeoutError, f"^run {run.id} was not over after 0.01 seconds; it goes on$"):
+        with self.assertRaisesRegex(TimeoutError, f"^run {run.id} has not finished after 0.01 seconds; it is still running$"):
             run.result(0.01)
         mesh.release(run.id)
         self.assertEqual(run.result(30), 7)
@@ -260,12 +265,14 @@ class ClientTest(unittest.TestCase):
         runs = [client.submit("m/echo", i) for i in range(20)]
         self.assertEqual(sorted(run.result() for run in concurrent.futures.as_completed(runs, 30)), list(range(20)))
         called = threading.Event()
-        client.submit("m/echo", 1).add_done_callback(lambda _: called.set())  # nothing else refers to the run
+        # Nothing else refers to the run.
+        client.submit("m/echo", 1).add_done_callback(lambda _: called.set())
         gc.collect()
         self.assertTrue(called.wait(30))
         slow = client.submit("m/slow", 1)
         self.assertEqual((slow.status, slow.done(), slow.cancel()), ("running", False, True))
-        self.assertEqual((slow.result(30), slow.cancel(), slow.cancelled()), (1, False, False))  # this mesh has no ExecutionCancelled
+        # This mesh has no ExecutionCancelled.
+        self.assertEqual((slow.result(30), slow.cancel(), slow.cancelled()), (1, False, False))
 
     def test_event_loops(self):
         mesh, client = self.mesh()

@@ -63,7 +63,10 @@ FILES = {
 
 class ReachTest(unittest.TestCase):
     def version(self, file="", old="", new="", seed="1"):
-        """What the cache compares, after a change of a file. Each time the files lie elsewhere, as those of a deployment do."""
+        """What the cache compares, after a change of a file.
+
+        Each time the files lie elsewhere, as those of a deployment do.
+        """
         with tempfile.TemporaryDirectory() as directory:
             for name, text in FILES.items():
                 self.assertTrue(name != file or old in text, old)

@@ -151,7 +151,9 @@ class CodecTest(unittest.TestCase):
         return wire, _codec.deserialize(json.loads(json.dumps(wire)))
 
     def test_vectors(self):
-        """vectors.json holds what values look like on the wire; fragments with their content in place of the file."""
+        """vectors.json holds what values look like on the wire; fragments with their content in
+        place of the file.
+        """
         for vector in vectors():
             with self.subTest(vector["python"]):
                 value = eval(vector["python"], NAMES)
@@ -251,7 +253,9 @@ class CodecTest(unittest.TestCase):
         self.assertEqual(noon.isoformat(), "2026-03-29T12:00:00+02:00")
 
     def test_objects_that_people_can_read(self):
-        """They arrive as they are, and people and other programs see their JSON. Keys are made of the objects themselves."""
+        """They arrive as they are, and people and other programs see their JSON. Keys are made of
+        the objects themselves.
+        """
         secret = Account("Joe", "1234")
         ring = Thing([])
         ring.x.append(ring)
@@ -303,7 +307,8 @@ class CodecTest(unittest.TestCase):
             self.assertEqual((type(got), got.a), (Bare, 1))
 
     def test_keys(self):
-        """Equal arguments have equal keys, in whatever order their dicts are; others have others."""
+        """Equal arguments have equal keys, in whatever order their dicts are; others have others.
+        """
 
         def key(value):
             wire = _codec.serialize(value, self.directory, keyed=True)
@@ -381,7 +386,8 @@ class CodecTest(unittest.TestCase):
             self.assertIs(self.both([value])[1][0], value)
 
     def test_functions_that_cannot_be_imported(self):
-        """They arrive with what they have taken from around them, and equal ones have equal keys."""
+        """They arrive with what they have taken from around them, and equal ones have equal keys.
+        """
         def made(limit):
             def factorial(n, *, by=1):
                 return 1 if n < 2 else n * factorial(n - 1) * by

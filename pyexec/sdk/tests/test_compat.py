@@ -15,7 +15,8 @@ PROBES = {"5e4fd66": [], "4ed3e10": ["/api/remove_deployment"], "9a33083f": ["/a
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """A load balancer that serves a mesh below /flows, and picks the builds of its server in turn."""
+    """A load balancer that serves a mesh below /flows, and picks the builds of its server in turn.
+    """
 
     def do_GET(self):
         self.rfile.read(int(self.headers["Content-Length"] or 0))
@@ -77,7 +78,8 @@ class CompatTest(unittest.TestCase):
         return answered
 
     def test_builds(self):
-        """One client asks them all, so nothing that it has learned from one may count for the next."""
+        """One client asks them all, so nothing that it has learned from one may count for the next.
+        """
         for builds, path, body, want, requests in [
             ("current", SUBMIT, LABELED, "current", 1),
             ("current", SUBMIT, {**LABELED, "color": False}, "color", 1),

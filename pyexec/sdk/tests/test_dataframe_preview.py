@@ -20,7 +20,8 @@ class TablesTest(unittest.TestCase):
             self.assertEqual(table["rows"][:2], [["eu", 0.5, "2026-12-24 00:00:00"], [None, 0.5, "2026-12-24 00:00:00"]])
             self.assertEqual((len(table["rows"]), table["total"], table["width"]), (_dataframe_preview.MAX_ROWS, 1200, 3))
             self.assertEqual(_codec.deserialize(wire)["sales"].shape, (1200, 3))
-            self.assertNotIn("table", _codec.serialize(frame, directory, keyed=True)["value"])  # an argument, which nobody looks at
+            # An argument, which nobody looks at.
+            self.assertNotIn("table", _codec.serialize(frame, directory, keyed=True)["value"])
 
     def test_the_index_is_shown_if_it_says_something(self):
         frame = pandas.DataFrame({"a": ["x", "y"], "b": [1, 2], "c": [3.5, float("inf")]})

@@ -1,4 +1,6 @@
-"""Exceptions that came out of a task are used like any others: kept, copied, passed on and compared by their class."""
+"""Exceptions that came out of a task are used like any others: kept, copied, passed on and compared
+by their class.
+"""
 
 import copy
 import dataclasses

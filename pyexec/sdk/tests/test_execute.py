@@ -159,7 +159,8 @@ class ExecuteTest(unittest.TestCase):
         request = self.read()
         self.assertEqual((request["method"], request["params"]["timeout_ms"], request["params"]["suspend"]), ("select", 1000, True))
         self.send({"id": request["id"], "result": None})
-        self.assertEqual(self.final()["type"], "builtins.TimeoutError")  # an engine has killed it before
+        # An engine has killed it before.
+        self.assertEqual(self.final()["type"], "builtins.TimeoutError")
 
     def test_suspension(self):
         self.execute("suspends")

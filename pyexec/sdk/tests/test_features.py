@@ -96,7 +96,8 @@ class PromptTest(EngineTest):
         self.assertEqual([keys.index(key) for key in keys], [0, 0, 2, 3, 3, 5, 6, 6, 8, 8])
 
     def test_keys_of_the_first_format(self):
-        """Questions that were asked before an upgrade are found under the keys that they got then."""
+        """Questions that were asked before an upgrade are found under the keys that they got then.
+        """
         for value, key in [
             ("Joe", "e4ec21d5c6bd382b"), ([1, [2]], "be8216f4705d9440"), ((1, 2), "381f911d95926c06"), ({"b": 1, "a": {"z": 2, "y": [{"k": 1, "c": 2}]}}, "524d74100d48662b"), ({2: 1, 10: 3}, "75134488f1613ef6"),
             ({"it's": 1, 'a"b': 2, "b": 3}, "39beecf127f41c22"), ({1, 2, 30}, "8e75aae3ca7a3b3f"), (b"bytes", "91e38afc29186cec"), (datetime.date(2026, 1, 2), "b09ba48d138b3b21"),
@@ -168,7 +169,8 @@ class MetricTest(EngineTest):
         ]:
             with self.assertRaisesRegex(ValueError, f"^{text} in this execution with different configuration$"):
                 metric.record(1)
-        cf.Metric("n", group=cf.MetricGroup("new", units="y")).record(1)  # the refused one left nothing behind
+        # The refused one left nothing behind.
+        cf.Metric("n", group=cf.MetricGroup("new", units="y")).record(1)
 
     @mock.patch.object(_metrics, "PROGRESS_INTERVAL", 1000)
     def test_labels(self):

@@ -135,7 +135,9 @@ class LocalTest(unittest.TestCase):
         self.assertEqual(asyncio.run(main()), [1, 2, 6, 4])
 
     def test_coroutines_where_python_wants_them(self):
-        """The same call gives a value to synchronous code, and a coroutine to asyncio and to those who await it."""
+        """The same call gives a value to synchronous code, and a coroutine to asyncio and to those
+        who await it.
+        """
         run, loop = asyncio.run, asyncio.new_event_loop()
         self.assertEqual([asyncio.run(later(1)), run(later(max(2, 1))), loop.run_until_complete(later(3)), later(4)], [1, 2, 3, 4])
         self.assertEqual((asyncio.run(later(x=5), debug=False), asyncio.run(asyncio.wait_for(later(6), 60))), (5, 6))

@@ -192,7 +192,8 @@ class MapTest(EngineTest):
         self.assertEqual(double.map(range(5000)), [2 * n for n in range(5000)])
         self.assertEqual({call.get("items") for call in [*self.calls.values()][: _map.INITIAL_WINDOW]}, {1})
         self.assertLess(len(self.calls), 300)
-        first = sorted(str(call["arguments"]) for call in self.calls.values())  # it is called again, in a process that did not import it
+        # It is called again, in a process that did not import it.
+        first = sorted(str(call["arguments"]) for call in self.calls.values())
         _loader._seconds = 0.0
         self.calls.clear()
         self.context.checkpoints = {name: value for params in self.sent("checkpoint_update") for name, value in params["set"].items()}

@@ -1,4 +1,6 @@
-"""Targets in several modules: which of them a module serves, under which names, and which calls are refused."""
+"""Targets in several modules: which of them a module serves, under which names, and which calls are
+refused.
+"""
 
 import json
 import os

@@ -62,7 +62,8 @@ class OptionsTest(unittest.TestCase):
         seen = set()
         for decorator in (cf.task, cf.workflow):
             for name, parameter in inspect.signature(decorator).parameters.items():
-                if parameter.annotation == "bool" and parameter.default is False and name != "strict":  # the execution reports it
+                if parameter.annotation == "bool" and parameter.default is False and name != "strict":
+                    # The execution reports it.
                     seen.add(name)
                     with self.subTest(decorator=decorator.__name__, option=name):
                         self.assertEqual(decorator(**{name: True})(target).options.wire(), {name: True})
@@ -94,7 +95,7 @@ class OptionsTest(unittest.TestCase):
             ({"timeout": "60"}, ValueError, "timeout must be a time such as '30s', .* not '60'"),
             ({"timeout": "1h "}, ValueError, "timeout must be a time such as"),
             ({"timeout": "999999999999d"}, ValueError, "timeout is too long"),
-            ({"delay": [1]}, TypeError, "delay must be a number of seconds, a text such as '15m' or a timedelta"),
+            ({"delay": [1]}, TypeError, "delay must be a number of seconds, a string such as '15m' or a timedelta"),
             ({"timeout": -1}, ValueError, "timeout must be a time from 0, not -1"),
             ({"retries": "x"}, TypeError, "retries must be a number"),
             ({"defer": 5}, TypeError, "defer must be a bool or Defer"),

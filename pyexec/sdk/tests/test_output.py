@@ -86,7 +86,9 @@ class OutputTest(EngineTest):
         self.assertEqual([line for _, line, _ in self.lines()], [" 1%", " 2%"])
 
     def forked(self):
-        """What the stream writes to the captured descriptor is seen as from a process that user code has forked."""
+        """What the stream writes to the captured descriptor is seen as from a process that user
+        code has forked.
+        """
         self.addCleanup(setattr, self.context.channel, "pid", os.getpid())
         self.context.channel.pid += 1
         written = []

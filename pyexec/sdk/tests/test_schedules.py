@@ -53,7 +53,7 @@ class SchedulesTest(unittest.TestCase):
         ):
             with self.subTest(options), self.assertRaisesRegex(ValueError, said):
                 workflow(**options)
-        with self.assertRaisesRegex(TypeError, "schedule must be a text"):
+        with self.assertRaisesRegex(TypeError, "schedule must be a string"):
             workflow(schedule=5)
 
     def test_scheduled_time(self):

@@ -216,7 +216,8 @@ class StreamTest(EngineTest):
         self.assertEqual(self.sent("checkpoint_update")[1]["reset"], ["other"])
         self.assertEqual(self.sent("stream_subscribe")[0]["stride"]["start"], 0)
 
-        # The next attempt goes on there, and what it changes is not kept if it leaves the loop with the item.
+        # The next attempt continues there, and what it changes is not kept if it leaves the loop
+        # with the item.
         self.said.clear()
         self.context.channel.on_notification = None
         with cf.suspense():

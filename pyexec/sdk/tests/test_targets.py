@@ -181,7 +181,8 @@ class ErrorTest(unittest.TestCase):
         ]:
             with self.subTest(type(exc).__name__):
                 sent = json.loads(json.dumps(_traceback.describe(exc, None)))
-                for _ in range(2):  # a second time for one that goes on to the caller of its caller
+                # A second time for one that continues to the caller of its caller.
+                for _ in range(2):
                     got = _failures.rebuild(sent["type"], sent["message"], sent["exact"])
                     self.assertIsInstance(got, type(exc))
                     self.assertIsInstance(got, cf.ExecutionError)
@@ -189,7 +190,8 @@ class ErrorTest(unittest.TestCase):
                     self.assertEqual({name: getattr(got, name) for name in contents}, contents)
                     sent = _traceback.describe(got, None)
                 self.assertLess(len(sent["exact"]), 16384)
-                foreign = _failures.rebuild(sent["type"], sent["message"])  # other adapters send no more
+                # Other adapters send no more.
+                foreign = _failures.rebuild(sent["type"], sent["message"])
                 self.assertIsInstance(foreign, type(exc))
                 self.assertEqual(str(foreign), str(exc))
 
@@ -219,7 +221,9 @@ class ErrorTest(unittest.TestCase):
         self.assertEqual(str(_failures.RemoteTraceback('  File "", line 0, in \n    KeyError: 1\n')), "\nKeyError: 1\n")
 
     def test_classes_that_cannot_be_imported(self):
-        """They are caught by the classes from which they are derived, over any number of executions."""
+        """They are caught by the classes from which they are derived, over any number of
+        executions.
+        """
         class Late(Declined):
             pass
 
@@ -241,7 +245,8 @@ class ErrorTest(unittest.TestCase):
             exc = caught
         for step in ("first", "second"):
             sent = _traceback.describe(exc, None)
-            frames = sent["traceback"].rpartition("RuntimeError: ")[0]  # the engine passes them on without the message
+            # The engine passes them on without the message.
+            frames = sent["traceback"].rpartition("RuntimeError: ")[0]
             exc = _failures.rebuild(sent["type"], sent["message"], sent["exact"], frames, step)
             self.assertTrue(isinstance(exc, RuntimeError) and isinstance(exc.__cause__, KeyError))
             self.assertEqual(exc.__cause__.args, ("url",))

@@ -66,7 +66,7 @@ class Declaring(unittest.TestCase):
             (lambda: new_files("/a", batch="all"), "batch is True"),
             (lambda: declared(new_files("/a"), two), "other needs a default"),
             (lambda: declared(finished("a.b", result=False), one), "thing needs a default"),
-            (lambda: declared(finished("one"), one), "itself for ever"),
+            (lambda: declared(finished("one"), one), "itself forever"),
             (lambda: declared([new_files("/a")], one), "one trigger"),
             (lambda: declared(two, one), "a function with @trigger"),
             (lambda: declared(workflow(two), one), r"on=finished\(two\)"),

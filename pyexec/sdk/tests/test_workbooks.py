@@ -141,7 +141,8 @@ class Workbooks(test_sheets.Case):
     def test_the_limit_on_the_unpacked_size(self) -> None:
         for part in (b"xl/Sheet1.xml", b"xl/sharedStrings.xml", b"xl/workbook.xml"):
             content = bytearray(book(HEADINGS))
-            struct.pack_into("<I", content, content.rindex(part) - 22, 300 << 20)  # its size in the directory
+            # Its size in the directory.
+            struct.pack_into("<I", content, content.rindex(part) - 22, 300 << 20)
             self.refuses(bytes(content), "unpacks to 300 MiB, and the limit is 256 MiB")
         self.refuses(book(row(1, 't="s"><v>0</v>'), strings="<si><t>&a;</t></si>", prolog='<!DOCTYPE sst [<!ENTITY a "name">]>'), "damaged", "name")
 

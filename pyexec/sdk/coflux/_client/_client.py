@@ -1,4 +1,4 @@
-"""Runs workflows from programs that belong to no run: web applications, notebooks, cron jobs."""
+"""Client: runs workflows from outside a run, such as web applications, notebooks and cron jobs."""
 
 from __future__ import annotations
 
@@ -28,18 +28,20 @@ class Client:
         client = coflux.Client("any-node")
         value = client.submit("shop.flows/ship", 7, who="Joe").result()
 
-    What is None is taken from COFLUX_HOST, COFLUX_WORKSPACE, COFLUX_PROJECT and COFLUX_TOKEN, then from coflux.toml, then from `coflux login`, as
-    the command line does. Several threads may use one client.
+    Arguments that are None are taken from COFLUX_HOST, COFLUX_WORKSPACE, COFLUX_PROJECT and
+    COFLUX_TOKEN, then from coflux.toml, then from `coflux login`, as the command line does. A
+    client is thread-safe.
 
-    A client and the mesh trust each other, because both unpickle the values that they get. A token also says which mesh it is for, so it is
-    sent to no other server. To send objects that are more than JSON it needs the role `worker`.
+    A client and the mesh trust each other, because both unpickle the values that they get. A token
+    also identifies its mesh, so it is sent to no other server. To send objects that are more than
+    JSON it needs the role `worker`.
 
-    address: one node or several, each as NAME, NAME:PORT or http://NAME:PORT. By default, localhost:7777. The client finds the other nodes of
-        the mesh by itself, and asks them when one does not answer.
+    address: one node or several, each as NAME, NAME:PORT or http://NAME:PORT. By default,
+        localhost:7777. The client discovers the other nodes of the mesh, and fails over to them.
     workspace: the name of the workspace. The first submission creates it if there is none.
     project: the id of the project.
-    token: the token that proves who the client is.
-    patience: for how many seconds a call tries to reach a node, or a mesh with a majority.
+    token: the authentication token.
+    patience: the timeout, in seconds, for retrying to reach a node, or a mesh with a majority.
     """
 
     def __init__(
@@ -62,14 +64,16 @@ class Client:
         headers = {}
         token = token or settings.get("token") or _credentials.login_at(logins, str(nodes[0]), "://" in addresses[0]).get("token")
         mesh = _credentials.mesh_of(token or "")
-        if mesh and settings.get("secure") is None:  # a mesh that needs a token speaks HTTPS, but for this machine
+        if mesh and settings.get("secure") is None:
+            # A mesh that needs a token uses HTTPS, except on loopback.
             nodes = [
                 node if "://" in each or _credentials.is_loopback(node.host) else node._replace(scheme="https")
                 for each, node in zip(addresses, nodes)
             ]
         project = project or settings.get("project")
         if project is None and nodes[0].host.endswith(".localhost"):
-            project = nodes[0].host.removesuffix(".localhost")  # the other nodes have other names
+            # The other nodes have different host names.
+            project = nodes[0].host.removesuffix(".localhost")
         if token:
             headers["Authorization"] = f"Bearer {token}"
         if project:
@@ -88,15 +92,19 @@ class Client:
     def submit(self, workflow: str, /, *args: Any, **kwargs: Any) -> Run[Any]: ...
 
     def submit(self, workflow: Any, /, *args: Any, **kwargs: Any) -> Run[Any]:
-        """Starts a workflow and returns its run. The arguments arrive as they do in a call between tasks. For a parameter that is
-        annotated with File, give the path of a file on this machine.
+        """Starts a workflow and returns its run.
 
-        It returns once a majority of the mesh has the run. The workflow starts once, however often the request has to be sent. It raises
-        LookupError if the workflow is not registered, TypeError if the arguments do not fit or cannot be sent, and ConnectionError if no node
+        The arguments arrive as they do in a call between tasks. For a parameter that is annotated
+        with File, give the path of a file on this machine.
+
+        It returns once a majority of the mesh has the run. The workflow starts once, however often
+        the request has to be sent. It raises LookupError if the workflow is not registered,
+        TypeError if the arguments do not match or cannot be sent, and ConnectionError if no node
         answers.
 
-        workflow: "module/name", or the workflow itself where it can be imported. One with other options, ship.with_retries(3), is run with
-            these. If it has *args, its name alone does not tell where they begin: give the workflow or a stub().
+        workflow: "module/name", or the workflow itself where it can be imported. One with other
+            options, ship.with_retries(3), is run with these. If it has *args, its name alone does
+            not show where they begin: give the workflow or a stub().
         """
         options: dict[str, object] = {}
         if isinstance(workflow, Target):
@@ -135,32 +143,36 @@ class Client:
     async def asubmit(self, workflow: str, /, *args: Any, **kwargs: Any) -> Run[Any]: ...
 
     async def asubmit(self, workflow: Any, /, *args: Any, **kwargs: Any) -> Run[Any]:
-        """Does the same as submit(), while the event loop goes on.
+        """Like submit(), but does not block the event loop.
 
         workflow: as for submit().
         """
         return await asyncio.to_thread(self.submit, workflow, *args, **kwargs)
 
     def with_key(self, key: str) -> Client:
-        """The same client with a key. All that it submits within 24 hours is one run, also from other processes.
+        """Returns a client with an idempotency key.
 
-        key: any text, for example the day for which a report is made.
+        All submissions with that key within 24 hours share one run, even across processes.
+
+        key: any string, for example the day for which a report is made.
         """
         client = copy.copy(self)
         client._key = key
         return client
 
     def with_priority(self, priority: int) -> Client:
-        """The same client with a priority for all that it submits: `client.with_priority(8).submit(ship, 7)`.
+        """Returns a client that submits with a priority: `client.with_priority(8).submit(ship, 7)`.
 
-        priority: from 0 to 9. Without it, runs have the priority of their workflow, which is 5 unless its code says another.
+        priority: from 0 to 9. Without it, runs have the priority of their workflow, which is 5 by
+            default.
         """
         client = copy.copy(self)
         client._priority = _checked_priority(priority)
         return client
 
     def with_labels(self, **labels: object) -> Client:
-        """The same client with labels for all that it submits: `client.with_labels(customer=4711).submit(ship, 7)`.
+        """Returns a client that labels the runs it submits:
+        `client.with_labels(customer=4711).submit(ship, 7)`.
 
         labels: a name and a value each, as for label().
         """
@@ -169,35 +181,38 @@ class Client:
         return client
 
     def run(self, run_id: str) -> Run[Any]:
-        """A run that exists already.
+        """Returns an existing run.
 
         run_id: its id.
         """
         return Run(self, run_id)
 
     def costs(self, by: str = "workflow", *, since: str | datetime.timedelta | datetime.date | None = None, workflow: str | None = None) -> list[_costs.Cost]:
-        """What runs have used, those rows first that have the most processor time.
+        """Returns the resource usage of runs, sorted by CPU time, highest first.
 
-        by: what a row is about: "workflow", "task", "run", "person", "node", "label", or "label:NAME" for one label.
-        since: only runs that were started so long ago at most, as in "7d", or from then on. By default, those of 30 days.
-        workflow: only runs of this one, by its name or as "module/name".
+        by: what to group by: "workflow", "task", "run", "person", "node", "label", or "label:NAME"
+            for one label.
+        since: only runs started within this period, such as "7d", or since this time. By default,
+            the last 30 days.
+        workflow: only runs of this workflow, by name or as "module/name".
         """
         return _cost_report.ask(self, by, since=None if since is None else _cost_report.milliseconds(since), workflow=workflow)
 
     def _schemas(self, workspace: str, module: str, name: str) -> dict[str, dict[str, Any]]:
-        """What the parameters of a workflow take, in their order."""
+        """Returns the schemas of a workflow's parameters, in order."""
         try:
             found = self._ask("GET", urllib.parse.quote(f"/topics/workspaces/{workspace}/workflows/{module}/{name}"))
         except LookupError:
-            return {}  # the submission says what is wrong
+            return {}  # the submission will report the error
         return {parameter["name"]: parameter.get("schema") or {} for parameter in found["parameters"] or ()}
 
     def _ask(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
-        """As Mesh.ask; what a node refuses raises the exception that plain Python would raise."""
+        """Calls Mesh.ask, and converts API errors to built-in exceptions."""
         try:
             return self._mesh.ask(method, path, body, **options)
         except Refusal as refusal:
-            self._workspace_id = ""  # it may be archived, and another one have its name
+            # It may have been archived and its name reused.
+            self._workspace_id = ""
             kind: type[Exception] = RuntimeError
             if refusal.code == "no_quorum":
                 raise ConnectionError(f"{refusal.message}: a majority must be up; 'coflux nodes' shows who is missing") from refusal
@@ -208,7 +223,7 @@ class Client:
             raise kind(str(refusal)) from refusal
 
     def _post_once(self, path: str, body: dict[str, Any]) -> Any:
-        """Asks for something that must not happen twice, by an id that the mesh remembers."""
+        """Sends an idempotent POST: the mesh deduplicates it by request id."""
         body["requestId"] = _ulid(time.time_ns() // 1_000_000)
         try:
             return self._ask("POST", path, body)
@@ -216,13 +231,14 @@ class Client:
             refusal = exc.__cause__
             if not isinstance(refusal, Refusal) or refusal.code != "expired" or not isinstance(refusal.details, dict):
                 raise
-            # The id was new, so the clocks differ: nothing was done, and the time of the mesh counts.
+            # A fresh id expired, so the clocks differ. Nothing was executed; retry with the mesh's
+            # time.
             body["requestId"] = _ulid(int(refusal.details["logTime"]))
             return self._ask("POST", path, body)
 
     def _find_workspace(self, create: bool = False) -> str:
-        """The id of the workspace. The other nodes are looked up with it."""
-        found = self._workspace_id  # another thread may forget it at any time
+        """Returns the id of the workspace, and discovers the other nodes."""
+        found = self._workspace_id  # another thread may reset it at any time
         if not found:
             found = self._existing_workspace()
             if not found and create:
@@ -248,7 +264,7 @@ class Client:
 
 
 def _options(workflow: Target[..., Any]) -> dict[str, object]:
-    """The options that a run has instead of those with which the workflow is registered, as HTTP writes them."""
+    """Returns the options that override the registered ones, in the HTTP API's format."""
     options: dict[str, Any] = dict.fromkeys(workflow.changed)  # None turns one off
     for name, value in workflow.wire().items():
         if workflow.stub or name in workflow.changed:
@@ -262,7 +278,7 @@ def _camel(name: str) -> str:
     return first + "".join(map(str.capitalize, others))
 
 
-# The keys of a configuration file. The last ones mean something to Coflux 0.11 alone.
+# The keys of a configuration file. The last ones are used only by Coflux 0.11.
 _SETTINGS = (
     "host", "project", "token", "workspace", "output", "secure", "modules", "worker", "blobs",
     "team", "log_level", "logs", "metrics", "server", "session",
@@ -270,7 +286,7 @@ _SETTINGS = (
 
 
 def _settings() -> dict[str, Any]:
-    """What `coflux` reads: the environment, then the configuration file."""
+    """Returns the settings as the CLI reads them: the environment overrides the file."""
     settings: dict[str, Any] = {}
     path = os.environ.get("COFLUX_CONFIG") or "coflux.toml"
     if os.path.exists(path):

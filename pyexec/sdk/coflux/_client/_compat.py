@@ -80,7 +80,8 @@ def send(request: Callable[[str], Response], get: Callable[[str, str], Response]
         response = status, headers, _body = request(f"{API_VERSION}; requires={','.join(fields)}")
         if headers[UNSUPPORTED_HEADER]:
             raise Unsupported(headers[UNSUPPORTED_HEADER].split(","))
-        # A node that cannot check rejects the request if it is below /api/, and answers other reads.
+        # A node that cannot check rejects the request if it is below /api/, and answers other
+        # reads.
         if headers[CHECKS_HEADER] or status != (409 if below_api else 200):
             return response
         if balanced:

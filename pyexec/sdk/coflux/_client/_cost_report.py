@@ -27,13 +27,13 @@ def ask(client: Client, by: str, **selection: Any) -> list[Cost]:
 
 
 def milliseconds(since: str | datetime.timedelta | datetime.date) -> int:
-    """Since 1970. A date, or a time without a zone, is that of this machine."""
+    """Converts to epoch milliseconds. Dates and naive times are in the local time zone."""
     if isinstance(since, str):
         since = datetime.timedelta(milliseconds=_options.milliseconds("since", since))
     if isinstance(since, datetime.timedelta):
         since = datetime.datetime.now(datetime.timezone.utc) - since
     if not isinstance(since, datetime.date):
-        raise TypeError(f"since must be a text such as '7d', a timedelta, a date or a datetime, not {since!r}")
+        raise TypeError(f"since must be a string such as '7d', a timedelta, a date or a datetime, not {since!r}")
     if not isinstance(since, datetime.datetime):
         since = datetime.datetime.combine(since, datetime.time())
     return max(1, int(since.timestamp() * 1000))

@@ -1,4 +1,4 @@
-"""Whom a client trusts: the mesh that its token names, and the logins that `coflux login` has saved."""
+"""Authentication and TLS: logins saved by `coflux login`, and pinning of the mesh's CA."""
 
 from __future__ import annotations
 
@@ -13,14 +13,15 @@ from typing import TYPE_CHECKING, Any
 from coflux import _json
 
 if TYPE_CHECKING:
-    import ssl  # takes long to import, and few need it
+    import ssl  # slow to import, and rarely needed
 
 PREFIX = "cflx_"
 
 
 def logins() -> Mapping[str, Any]:
-    """The file of `coflux login`."""
-    home = os.environ.get("HOME") or os.environ.get("USERPROFILE") or os.sep  # Windows sets the second one
+    """Returns the contents of the file that `coflux login` writes."""
+    # Windows sets USERPROFILE.
+    home = os.environ.get("HOME") or os.environ.get("USERPROFILE") or os.sep
     directory = os.environ.get("XDG_CONFIG_HOME") or os.path.join(home, ".config")
     try:
         with open(os.path.join(directory, "coflux", "contexts.json"), "rb") as file:
@@ -31,15 +32,15 @@ def logins() -> Mapping[str, Any]:
 
 
 def nodes_of(login: Mapping[str, Any]) -> list[str]:
-    """Where the mesh of a login may answer; the node that has answered last comes first."""
+    """Returns the URLs of a login's nodes, the one that last responded first."""
     return list(dict.fromkeys([*(login.get("nodes") or []), *([login["url"]] if login.get("url") else [])]))
 
 
 def login_at(found: Mapping[str, Any], node: str, scheme_given: bool) -> Mapping[str, Any]:
-    """The login at the mesh that has a node at this URL; empty if there is none.
+    """Returns the login of the mesh that has a node at this URL, or an empty mapping.
 
-    Without a given scheme, only the address is compared, and an address of this machine needs a login of its own: a mesh for development may
-    run there.
+    Without an explicit scheme, only host and port are compared. A loopback address then needs its
+    own login, because a development mesh may run there.
     """
     saved, address = found.get("contexts") or {}, node.partition("://")[2]
     if address in saved:
@@ -54,13 +55,14 @@ def login_at(found: Mapping[str, Any], node: str, scheme_given: bool) -> Mapping
 
 
 def workspace_of(found: Mapping[str, Any], token: str | None) -> str:
-    """The only workspace that a saved token is for; empty if it is for several."""
+    """Returns the only workspace of a saved token, or "" if it is valid for several."""
     saved = (found.get("contexts") or {}).values()
     return next((login.get("workspace") or "" for login in saved if token and login.get("token") == token), "")
 
 
 def mesh_of(token: str) -> bytes:
-    """What the SHA-256 of the certificate of the mesh's authority begins with; empty if the token names no mesh."""
+    """Returns the prefix of the SHA-256 of the mesh's CA certificate, or b"" if the token has none.
+    """
     try:
         raw = base64.urlsafe_b64decode(token[len(PREFIX) :])
     except ValueError:
@@ -76,10 +78,11 @@ def is_loopback(host: str) -> bool:
 
 
 def context(mesh: bytes, connect: Callable[[str, ssl.SSLContext], tuple[HTTPConnection, str, dict[str, str]]]) -> tuple[ssl.SSLContext, bool]:
-    """How to speak HTTPS with a server, and whether it belongs to the mesh.
+    """Returns the TLS context for a server, and whether the server belongs to the mesh.
 
-    connect makes a connection that is not open yet, and says what to ask for on it and with which headers. Nothing secret is sent before the
-    certificate of the authority has been compared with the token. A proxy before the mesh has a certificate that this machine has to trust.
+    connect returns an unopened connection, the path to request and the headers. No secret is sent
+    before the CA certificate has been verified against the token. A reverse proxy in front of the
+    mesh needs a certificate that this machine trusts.
     """
     import ssl
 
@@ -102,19 +105,24 @@ def context(mesh: bytes, connect: Callable[[str, ssl.SSLContext], tuple[HTTPConn
             connection.connect()
             return pinned, True
         except ssl.SSLCertVerificationError:
-            pass  # a proxy has passed the question on
+            pass  # a proxy forwarded the request
         finally:
             connection.close()
     return ssl.create_default_context(), False
 
 
 def _context(verify: ssl.VerifyMode, mesh: bytes) -> ssl.SSLContext:
-    """Trusts no node yet. Names are not compared, because only nodes have certificates of their mesh, and any of them may answer."""
+    """Returns a context without trusted CAs.
+
+    Host names are not checked: only nodes have certificates from the mesh's CA, and any node may
+    respond.
+    """
     import ssl
 
     made = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     made.check_hostname = False
     made.verify_mode = verify
-    # This asks for the certificate of the mesh, not that of its operator, and for the one that the token names if there were several.
+    # ALPN selects the mesh's certificate instead of the operator's, and the CA that the token names
+    # if there are several.
     made.set_alpn_protocols(["coflux-client", f"coflux-mesh-{mesh.hex()}", "http/1.1"])
     return made

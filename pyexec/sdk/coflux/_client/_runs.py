@@ -1,4 +1,4 @@
-"""The runs that a client has started, as futures, and the thread that waits for them."""
+"""Run, the future of a submitted workflow, and the thread that polls for results."""
 
 from __future__ import annotations
 
@@ -24,32 +24,35 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 O = TypeVar("O")
 
-# Seconds after which a node says how runs stand that are not over, and the number of runs that one request waits for.
+# The long-poll timeout in seconds, and the max number of runs in one request.
 POLL_TIMEOUT, MAX_RUNS_PER_POLL = 5.0, 1000
 
 _log = logging.getLogger("coflux")
 
 
 class Run(concurrent.futures.Future[T]):
-    """A run that a client has started, as a future. `await run` works, and so do concurrent.futures.wait and as_completed.
+    """A run that a client has started, as a future.
 
-    If the node that the client asks dies, another one answers.
+    `await run` works, and so do concurrent.futures.wait and as_completed.
+
+    If a node dies, the client fails over to another one.
     """
 
     def __init__(self, client: Client, run_id: str) -> None:
         super().__init__()
         self.id = run_id
         self._client = client
-        self._logged_reasons: set[str] = set()  # the reasons for which it is queued
+        self._logged_reasons: set[str] = set()  # reasons for being queued
         self._decoding = threading.Lock()
-        self._decoded: list[T] = []  # the value, once it was asked for
+        self._decoded: list[T] = []  # the value, once decoded
         self.set_running_or_notify_cancel()
         client._watch.add(self)
 
     def result(self, timeout: float | None = None) -> T:
         """Waits for the end, and returns what the workflow returned or raises what it raised.
 
-        timeout: for how many seconds to wait; None means for ever. Then it raises TimeoutError, and the run goes on.
+        timeout: how many seconds to wait; None means forever. Then it raises TimeoutError, and the
+            run continues.
         """
         outcome: Any = self._outcome(super().result, timeout)
         with self._decoding:
@@ -65,19 +68,19 @@ class Run(concurrent.futures.Future[T]):
         return self._outcome(super().exception, timeout)
 
     def _outcome(self, wait: Callable[[float | None], O], timeout: float | None) -> O:
-        self._client._watch.add(self)  # nothing waits for it in a process that was forked since
+        self._client._watch.add(self)  # a forked process has no poller thread yet
         try:
             return wait(timeout)
         except concurrent.futures.TimeoutError:
             if self.done():
-                raise  # the workflow's own
-            raise TimeoutError(f"run {self.id} was not over after {timeout} seconds; it goes on") from None
+                raise  # raised by the workflow itself
+            raise TimeoutError(f"run {self.id} has not finished after {timeout} seconds; it is still running") from None
 
     def __await__(self) -> Generator[Any, None, T]:
         return self._awaited().__await__()
 
     async def _awaited(self) -> T:
-        """As result(). If the waiting task is cancelled, the run goes on."""
+        """Awaits result(). Cancelling the waiting task does not cancel the run."""
         loop = asyncio.get_running_loop()
         finished = loop.create_future()
 
@@ -89,24 +92,28 @@ class Run(concurrent.futures.Future[T]):
             try:
                 loop.call_soon_threadsafe(wake)
             except RuntimeError:
-                pass  # the loop was closed, so nothing waits any more
+                pass  # the loop is closed, so nobody is waiting
 
         self.add_done_callback(ended)
         await finished
-        return await asyncio.to_thread(self.result)  # the value may have to be fetched
+        return await asyncio.to_thread(self.result)  # the value may need downloading
 
     def add_done_callback(self, fn: Callable[[concurrent.futures.Future[T]], object]) -> None:
-        """Has a function called with the run when it is over, in a thread of the client.
+        """Calls a function with the run when it has finished, in a thread of the client.
 
         fn: the function.
         """
-        if getattr(fn, "__module__", "") == "asyncio.tasks":  # it would be called in the wrong thread, and asyncio.wait never return
+        if getattr(fn, "__module__", "") == "asyncio.tasks":
+            # It would be called in the wrong thread, and asyncio.wait would never return.
             raise TypeError("asyncio.wait takes tasks: give it asyncio.ensure_future(run) for each run")
         self._client._watch.keep(self)
         super().add_done_callback(fn)
 
     def cancel(self) -> bool:
-        """Cancels the run with all that it has called. Returns False if it was over. Its result is ExecutionCancelled then."""
+        """Cancels the run and everything it has called, so that result() raises ExecutionCancelled.
+
+        Returns False if it has already finished.
+        """
         status = self._fetch_status()
         if status.get("result") is not None:
             return False
@@ -115,12 +122,12 @@ class Run(concurrent.futures.Future[T]):
         return True
 
     def cancelled(self) -> bool:
-        """Whether the run has ended because it was cancelled."""
+        """Returns whether the run was cancelled."""
         return self.done() and isinstance(self.exception(), _errors.ExecutionCancelled)
 
     @property
     def status(self) -> str:
-        """How the run stands now: queued, running, completed, failed, cancelled or abandoned."""
+        """The current status: queued, running, completed, failed, cancelled or abandoned."""
         return str(self._fetch_status()["status"])
 
     def _fetch_status(self) -> dict[str, Any]:
@@ -130,7 +137,9 @@ class Run(concurrent.futures.Future[T]):
         return status
 
     def logs(self) -> list[str]:
-        """The lines that the run has printed and logged until now, the oldest first. Those of workflows that it called are not among them."""
+        """Returns the lines that the run has printed and logged so far, oldest first, without those
+        of workflows that it called.
+        """
         lines: list[str] = []
         query = {"run": self.id}
         while True:
@@ -145,9 +154,10 @@ class Run(concurrent.futures.Future[T]):
             query["after"] = page["cursor"]
 
     def costs(self, by: str = "task") -> list[_costs.Cost]:
-        """What the finished attempts of the run have used. Those of workflows that it called are not among them.
+        """Returns the resource usage of the run's finished attempts, without workflows that it
+        called.
 
-        by: what a row is about: "task" or "node".
+        by: what to group by: "task" or "node".
         """
         return _cost_report.ask(self._client, by, runId=self.id)
 
@@ -159,7 +169,10 @@ class Run(concurrent.futures.Future[T]):
 
 
 class RunPoller:
-    """One thread that waits for the runs of a client to which the program still refers. It ends when there are none."""
+    """One thread that polls the runs that the program still references.
+
+    It exits when there are none.
+    """
 
     def __init__(self, client: Client) -> None:
         self._client = client
@@ -169,12 +182,12 @@ class RunPoller:
         self._pid = os.getpid()
         self._lock = threading.Lock()
         self._runs: weakref.WeakSet[Run[Any]] = weakref.WeakSet()
-        self._kept: set[Run[Any]] = set()  # those that have something to call, which need not refer to them
+        self._kept: set[Run[Any]] = set()  # strong references to runs with callbacks
         self._thread: threading.Thread | None = None
         self._call = Call()
 
     def add(self, run: Run[Any]) -> None:
-        if self._pid != os.getpid():  # a fork has no thread
+        if self._pid != os.getpid():  # threads do not survive a fork
             self._reset()
         with self._lock:
             if run.done() or run in self._runs:
@@ -183,7 +196,7 @@ class RunPoller:
             if self._thread is None:
                 self._thread = threading.Thread(target=self._wait, name="coflux-client", daemon=True)
                 self._thread.start()
-            self._call.end()  # the next one waits for this run, too
+            self._call.end()  # restart the poll to include this run
 
     def keep(self, run: Run[Any]) -> None:
         self.add(run)
@@ -194,7 +207,8 @@ class RunPoller:
     def _wait(self) -> None:
         blocking = True
         while True:
-            time.sleep(min(len(self._runs), MAX_RUNS_PER_POLL) / 20_000)  # many are submitted, and end, together
+            # Let bursts of submissions coalesce.
+            time.sleep(min(len(self._runs), MAX_RUNS_PER_POLL) / 20_000)
             with self._lock:
                 runs = list(self._runs)
                 if not runs:
@@ -205,17 +219,18 @@ class RunPoller:
                 self._poll(runs, blocking)
                 blocking = True
             except Aborted:
-                blocking = False  # the next look does not wait, so that outcomes arrive however often runs are added
+                # The next poll returns at once, so frequent additions cannot starve results.
+                blocking = False
             except ConnectionError as exc:
                 for run in runs:
-                    self._end(run, ConnectionError(f"run {run.id} may go on, but {exc}"))
+                    self._end(run, ConnectionError(f"run {run.id} may still be running, but {exc}"))
             except Exception as exc:
                 for run in runs:
                     self._end(run, exc)
             del runs
 
     def _poll(self, runs: list[Run[Any]], blocking: bool) -> None:
-        """Learns how the runs stand; a patient look waits for the first outcome."""
+        """Fetches the status of the runs. A blocking poll waits for the first outcome."""
         ids = list({run.id for run in runs})
         for first in range(0, len(ids), MAX_RUNS_PER_POLL):
             some = ids[first : first + MAX_RUNS_PER_POLL]

@@ -1,4 +1,4 @@
-"""HTTP to any node of a mesh. If one does not answer, the next one is asked."""
+"""The HTTP transport, with failover between the nodes of a mesh."""
 
 from __future__ import annotations
 
@@ -22,31 +22,31 @@ from coflux._client import _compat, _credentials
 if TYPE_CHECKING:
     import ssl
 
-# Seconds for a connection; for a reply, beyond the time that the node was asked to wait; and for a file, which the node may have to copy to
-# other nodes or to fetch from them.
+# Timeouts in seconds: for connecting; for a reply, on top of the long-poll time; and for a file,
+# which the node may have to replicate or fetch.
 CONNECT_TIMEOUT, REPLY_TIMEOUT, FILE_TIMEOUT = 5.0, 15.0, 75.0
 
-# Seconds for a first contact, because a wrong address should be reported soon, and until the mesh is asked for its nodes again.
+# Seconds. The first timeout is short, so that a wrong URL is reported quickly.
 FIRST_CONTACT_TIMEOUT, DISCOVERY_INTERVAL = 1.0, 60.0
 
-# With these another node may do better: a gateway reaches no node, the node has no majority, it took too long, its disk is full.
+# Another node may succeed after these: bad gateway, no quorum, timeout, disk full.
 FAILOVER_STATUSES = (502, 503, 504, 507)
 
 
 class Node(NamedTuple):
-    """Where a node is reached."""
+    """The URL of a node."""
 
     scheme: str
     host: str
     port: int
-    path: str = ""  # below which a proxy has the mesh
+    path: str = ""  # the path prefix of a reverse proxy
 
     def __str__(self) -> str:
         return f"{self.scheme}://{f'[{self.host}]' if ':' in self.host else self.host}:{self.port}{self.path}"
 
 
 class Refusal(Exception):
-    """A node has said no. The text is a sentence; code is stable."""
+    """An error response of the API. code is stable, the message is not."""
 
     def __init__(self, status: int, document: Mapping[str, Any]) -> None:
         self.status = status
@@ -57,7 +57,7 @@ class Refusal(Exception):
 
 
 class Call:
-    """A request that another thread can end."""
+    """A request that another thread can abort."""
 
     def __init__(self) -> None:
         self.ended = False
@@ -71,17 +71,17 @@ class Call:
             try:
                 connection.sock.shutdown(socket.SHUT_RDWR)
             except OSError:
-                pass  # it has ended by itself
+                pass  # already closed
 
 
 class Aborted(Exception):
-    """Another thread has ended the call."""
+    """Another thread aborted the call."""
 
 
 def parse(address: str, secure: bool | None = None) -> Node:
-    """Reads "name", "name:port" or "http://name:port". The port is 7777 if none is given, and 443 for https.
+    """Parses "name", "name:port" or "http://name:port". The default port is 7777, or 443 for https.
 
-    If a proxy has the mesh below a path, as in https://intranet/flows/, the port is that of a proxy.
+    With a path prefix, as in http://intranet/flows/, the default port is that of the scheme.
     """
     scheme, found, rest = address.partition("://")
     if not found:
@@ -100,10 +100,10 @@ def parse(address: str, secure: bool | None = None) -> Node:
 
 
 def proxy_for(scheme: str, host: str, proxies: Mapping[str, str]) -> str | None:
-    """The proxy for a host; None if it is called directly.
+    """Returns the proxy for a host, or None for a direct connection.
 
-    proxies has the form of urllib.request.getproxies(). Proxies lead out of the own network, so loopback and private addresses are called
-    directly, and so are names without a dot and what NO_PROXY names.
+    proxies has the form of urllib.request.getproxies(). Loopback and private addresses, names
+    without a dot and hosts in NO_PROXY bypass the proxy.
     """
     try:
         inside = not ipaddress.ip_address(host.partition("%")[0]).is_global
@@ -115,20 +115,20 @@ def proxy_for(scheme: str, host: str, proxies: Mapping[str, str]) -> str | None:
 
 
 class Mesh:
-    """Sends requests to the node that answered last, and to the others of the mesh when it does not answer."""
+    """Sends requests to the node that responded last, and fails over to the others."""
 
     def __init__(
         self, nodes: Iterable[Node], headers: Mapping[str, str], retry_timeout: float, mesh: bytes = b"", others: Iterable[Node] = ()
     ) -> None:
         self._given = list(nodes)
-        self._mesh = mesh  # as the token names it (_client/_credentials.py)
+        self._mesh = mesh  # the CA fingerprint from the token
         self._contexts: dict[Node, ssl.SSLContext] = {}
-        self._pinned: ssl.SSLContext | None = None  # of all nodes of the mesh
+        self._pinned: ssl.SSLContext | None = None  # valid for all nodes of the mesh
         self._headers = {"Accept": "application/json", **headers}
         self._retry_timeout = retry_timeout
         self._lock = threading.Lock()
         self._nodes = [*self._given, *others]
-        self._discovered_at = 0.0  # when the mesh was asked for its nodes
+        self._discovered_at = 0.0  # time of the last node discovery
         self._reached = False
 
     def ask(
@@ -143,17 +143,22 @@ class Mesh:
         retry_timeout: float | None = None,
         call: Call | None = None,
     ) -> Any:
-        """The decoded reply. The same request may arrive several times.
+        """Sends a request and returns the decoded reply.
 
-        body: what is sent as JSON. file: a file to send instead. to: a file that takes the reply as it is. wait: for how many seconds the node
-        may wait before it answers. Such a call goes on for as long as any node answers, if only that the mesh has no majority. patience: after
-        how many seconds others end, if not after those of the mesh.
+        The request may be delivered more than once.
+
+        body: sent as JSON.
+        file: a file to send instead.
+        to: a file that receives the raw reply.
+        wait: the long-poll time in seconds. Long polls are retried as long as any node responds,
+            even without a quorum.
+        retry_timeout: for how many seconds other requests are retried, instead of the default.
         """
         data = None if body is None else _json.dumps(body)
         retry_timeout = self._retry_timeout if retry_timeout is None else retry_timeout
         last_response, pause, refusal = time.monotonic(), 0.05, None
         required = _compat.required(method, path, body)
-        undecided = False  # an attempt may have been executed, although it failed
+        undecided = False  # a failed attempt may still have been executed
         while True:
             failures = []
             for node in list(self._nodes):
@@ -175,7 +180,8 @@ class Mesh:
                     self._prefer(node)
                     return _json.loads(reply or b"null")
                 refusal = Refusal(status, _document(reply))
-                if status == 421 and node not in self._given:  # it does not go by the address that the others know
+                if status == 421 and node not in self._given:
+                    # It rejects the host name that its peers advertise.
                     continue
                 if status not in FAILOVER_STATUSES:
                     self._prefer(node)
@@ -190,15 +196,15 @@ class Mesh:
             pause = min(2 * pause, 1.0)
 
     def discover_nodes(self) -> None:
-        """Asks for the other nodes, unless that was done a short time ago."""
+        """Fetches the list of nodes, unless that was done recently."""
         secure = any(node.scheme == "https" for node in self._given)
         if self._discovered_at and time.monotonic() - self._discovered_at < DISCOVERY_INTERVAL or secure and self._pinned is None:
-            return  # behind a proxy that encrypts, only the given address is safe
+            return  # behind a TLS proxy, only the given URL is safe
         self._discovered_at = time.monotonic()
         try:
             known = self.ask("GET", "/api/nodes", retry_timeout=0)["nodes"]
         except (OSError, Refusal):
-            return  # those that are known have to do
+            return  # keep the known nodes
         found = [parse(node["http"], secure) for node in known if node["http"] and node["state"] != "gone" and node["role"] != "other mesh"]
         with self._lock:
             self._nodes = list(dict.fromkeys([self._nodes[0], *found, *self._given]))
@@ -209,7 +215,7 @@ class Mesh:
                 self._nodes = [node, *(other for other in self._nodes if other != node)]
 
     def _context(self, node: Node) -> ssl.SSLContext | None:
-        """How to speak HTTPS with a node; None if the system alone says whom to trust."""
+        """Returns the TLS context for a node, or None to use the system's trust store."""
         if node.scheme != "https" or not self._mesh:
             return None
         if node not in self._contexts:
@@ -254,7 +260,7 @@ class Mesh:
                 return reply.status, reply.headers, reply.read()
             with open(to, "wb") as target:
                 shutil.copyfileobj(reply, target, 1 << 20)
-            if reply.length:  # which only a read of everything would tell
+            if reply.length:  # only a full read() would detect this
                 raise http.client.IncompleteRead(b"", reply.length)
             return reply.status, reply.headers, b""
         finally:
@@ -264,7 +270,7 @@ class Mesh:
 def _connection(
     node: Node, path: str, headers: dict[str, str], context: ssl.SSLContext | None = None
 ) -> tuple[http.client.HTTPConnection, str]:
-    """A connection that is not open yet, and what to ask for on it."""
+    """Returns an unopened connection and the request target."""
     kind: Callable[..., http.client.HTTPConnection] = http.client.HTTPConnection
     if node.scheme == "https":
         kind = functools.partial(http.client.HTTPSConnection, context=context)
@@ -296,7 +302,7 @@ def _reason(exc: Exception) -> str:
 
 
 def _document(reply: bytes) -> dict[str, Any]:
-    """What a refusal says; a proxy may have answered with anything."""
+    """Parses an error response, which may come from a proxy and not be JSON."""
     try:
         found = _json.loads(reply)
     except ValueError:

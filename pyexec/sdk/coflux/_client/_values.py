@@ -1,4 +1,4 @@
-"""Values between a client and the mesh: the form that they have between tasks, with blobs in place of files."""
+"""Transfers values between a client and the mesh: wire values with blobs instead of local files."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from coflux._assets import Asset, AssetMetadata
 from coflux._client._transport import Mesh
 from coflux._serialization import _codec
 
-# For how many seconds a node waits for the next item of a stream before it says that there is none.
+# The long-poll timeout for the next item of a stream, in seconds.
 STREAM_POLL_TIMEOUT = 30.0
 
-# After how many seconds of work on an item the reader of a stream says that it is still there. Nodes end streams that had no reader for two minutes.
+# Seconds. Nodes close a stream that has had no reader for two minutes.
 KEEPALIVE_INTERVAL = 30.0
 
 # The fields of a reference in documents, in the order of the adapter protocol.
@@ -33,7 +33,7 @@ _REFERENCES = {
 
 
 def send(mesh: Mesh, workspace: str, value: object, source: str) -> list[str]:
-    """An argument for a submission. source begins the sentence that refuses what cannot be sent."""
+    """Encodes an argument for a submission. source is the prefix of error messages."""
     keep = functools.cache(lambda path: _upload_file(mesh, workspace, path))
     with tempfile.TemporaryDirectory(prefix="coflux-") as directory, _files.uploading(keep):
         wire = _codec.serialize(value, directory, source=source, keyed=True, canonical=True)
@@ -62,13 +62,13 @@ def _upload_file(mesh: Mesh, workspace: str, path: pathlib.Path) -> Asset:
 
 
 def names_path(value: object) -> bool:
-    """Whether an argument may be meant as a file, or as a list of files."""
+    """Reports whether an argument may be a path or a list of paths."""
     first = value[0] if isinstance(value, (list, tuple)) and value else value
     return isinstance(first, os.PathLike) and not isinstance(first, _files.File) or isinstance(first, str) and os.path.isfile(first[:4096])
 
 
 def with_files(value: Any, schema: dict[str, Any]) -> Any:
-    """The argument with a File for each path that is given where the schema of its parameter takes a file."""
+    """Replaces paths with File objects wherever the parameter's schema expects a file."""
     for each in schema.get("anyOf", [schema]):
         if each.get("title") == "a file" and isinstance(value, (str, os.PathLike)):
             return _files.File(value)
@@ -87,7 +87,7 @@ def _upload(mesh: Mesh, path: str) -> str:
 
 
 def receive(mesh: Mesh, run: dict[str, Any], workspace: str) -> Any:
-    """The value of a run that has ended with one."""
+    """Returns the result of a successful run."""
     document = run["result"]["value"]
     _register_streams(mesh, workspace, document.get("data"))
     return _value(mesh, document, run.get("exact"))
@@ -122,7 +122,7 @@ def _references(mesh: Mesh, documents: list[dict[str, Any]], download: Callable[
 
 
 def _register_streams(mesh: Mesh, workspace: str, data: Any) -> None:
-    """Has this process know where it can read the streams of a value."""
+    """Registers readers for the streams in a value."""
     if isinstance(data, dict) and data.get("type") == "stream":
         _local.context.streams[data["id"]] = lambda *part: _items(mesh, workspace, data["id"], *part)
     elif isinstance(data, (dict, list)):
@@ -131,7 +131,7 @@ def _register_streams(mesh: Mesh, workspace: str, data: Any) -> None:
 
 
 def _items(mesh: Mesh, workspace: str, stream: str, start: int, stop: int | None, step: int) -> Iterator[Any]:
-    """The items of a part of a stream, as they come."""
+    """Yields the items of a slice of a stream as they arrive."""
     position = start
 
     def ask(wait: float) -> Any:
@@ -160,16 +160,16 @@ def _items(mesh: Mesh, workspace: str, stream: str, start: int, stop: int | None
 
 
 def _keep_alive(finished: threading.Event, ask: Callable[[float], Any]) -> None:
-    """Says from time to time that a stream has a reader. The program may work on an item for long, and a stream without readers ends."""
+    """Keeps a stream open while the program spends a long time on one item."""
     while not finished.wait(KEEPALIVE_INTERVAL):
         try:
             ask(0)
         except Exception:
-            pass  # the loop gets it, too
+            pass  # the reading loop will get the same error
 
 
 def failure(run: dict[str, Any]) -> BaseException | None:
-    """The exception that a run has ended with, as a task that waits for it would see it."""
+    """Returns the exception of a failed run, as a waiting task would see it, or None."""
     result = run["result"]
     if result["type"] == "value":
         return None
@@ -180,7 +180,7 @@ def failure(run: dict[str, Any]) -> BaseException | None:
 
 
 def _traceback(frames: list[dict[str, Any]]) -> str:
-    """As Python prints it. A frame without a file is a line of text."""
+    """Formats frames as Python does. A frame without a file is a line of text."""
     lines = []
     for frame in frames:
         file, name, code = frame["file"], frame["name"] or "", frame["code"] or ""

@@ -1,8 +1,9 @@
-"""A digest of a function's code and of all that it reaches in the user's own modules, for Cache(code=True).
+"""Hashes a function and everything it references in the user's modules, for Cache(code=True).
 
-It is of compiled code, so comments, formatting and line numbers do not count. Functions of installed packages and of Python count by name. Global
-values count if they are numbers, texts, or collections of them. Modules that functions import when they run may not be imported here, so these
-count as a whole, as the snapshot has them.
+The hash covers bytecode, so comments, formatting and line numbers do not matter. Functions of
+installed packages and the standard library are hashed by name. Globals are included if they are
+numbers, strings, or collections of them. Modules imported inside functions may not be loaded yet,
+so they are hashed whole, from the snapshot.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
 
 _LIBRARY = os.path.join(os.path.dirname(os.__file__), "")
 _PLAIN = (bool, int, float, complex, str, bytes, slice, type(None), type(...), os.PathLike)
-_MAX_ITEMS = 1000  # of larger collections only the size counts: they are data
+_MAX_ITEMS = 1000  # larger collections are data: only their size is hashed
 
 _digests: dict[Any, str] = {}
 
@@ -42,7 +43,8 @@ def digest(fn: Any) -> str:
 class _Hasher:
     def __init__(self) -> None:
         self.lines: list[str] = []
-        self._seen: dict[Any, Any] = {}  # by id or name; what it holds stays alive, so that no id comes twice
+        # By id or name. It keeps the objects alive, so that no id is reused.
+        self._seen: dict[Any, Any] = {}
         self._root = os.environ.get("COFLUX_DEPLOYED") or "\0"  # differs between nodes and versions
 
     def visit(self, value: Any) -> None:
@@ -63,7 +65,7 @@ class _Hasher:
             self._class(value)
         elif isinstance(value, property):
             self.visit((value.fget, value.fset, value.fdel))
-        elif unwrapped(value) is not value:  # a target, a static method, what functools has wrapped
+        elif unwrapped(value) is not value:  # a target, static method or functools wrapper
             self.visit(value.__wrapped__)
         elif type(value).__module__ == "re":
             self.visit((value.pattern, value.flags))
@@ -92,7 +94,7 @@ class _Hasher:
             try:
                 enclosed.append(cell.cell_contents)
             except ValueError:
-                pass  # it is empty yet
+                pass  # the cell is still empty
         if not _is_users(code.co_filename):
             self.lines.append(stable_name(fn.__module__, fn.__qualname__))
             for value in enclosed:
@@ -109,7 +111,7 @@ class _Hasher:
         self._deferred_imports(code, fn.__globals__.get("__package__") or "")
 
     def _named(self, name: str, value: Any, names: set[str]) -> None:
-        """A global, or what a function uses of a module."""
+        """Hashes a global, or the attributes that a function uses of a module."""
         self.lines.append(name)
         if not isinstance(value, ModuleType):
             self.visit(value)
@@ -139,7 +141,7 @@ class _Hasher:
                 self.visit(constant)
 
     def _deferred_imports(self, code: CodeType, package: str) -> None:
-        """The modules that the code imports when it runs."""
+        """Hashes the modules that the code imports when it runs."""
         imported = {*_snapshot.imports(code)}
         outer = {"", package, *imported, *(f"{package}.{name}" for name in imported)}
         for name in sorted({f"{above}.{name}".strip(".") for above in outer for name in imported}):

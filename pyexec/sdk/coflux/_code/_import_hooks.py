@@ -1,4 +1,4 @@
-"""Does something with certain modules as soon as any code imports them."""
+"""Post-import hooks: callbacks that run when certain modules are imported."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class Watcher:
-    """A finder before all others. It calls a function with the name of a module and the module, once for each."""
+    """A meta path finder that calls imported(name, module) once for each of the named modules."""
 
     def __init__(self, names: Iterable[str], imported: Callable[[str, ModuleType], None]) -> None:
         self._awaited = {*names}

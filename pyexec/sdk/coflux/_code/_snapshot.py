@@ -1,15 +1,16 @@
-"""Keeps the code of the user's modules as it was when it was last good.
+"""Snapshots of the user's modules: the last version of the code that imported successfully.
 
-discover records what it imports from the search path into a directory; execute imports from there what was recorded and
-everything else as usual. File names, and so __file__ and tracebacks, stay those of the real files.
+discover records what it imports from the search path into a directory; execute imports from there
+what was recorded and everything else as usual. File names, and so __file__ and tracebacks, stay
+those of the real files.
 
     <n>.code    marshalled code object
     <n>.py      source text
     index.json  {"version": text, "modules": {name: [file, is_package, n, time]}, "places": {entry of the search path: directory}}
 
-The time is that of the file's last change, before it was read: one that is touched counts as changed, and a change that
-comes while it is imported belongs to the next import. The places are entries of the search path that lead through symbolic links,
-and where these led: a deployment may switch a link while an execution still imports.
+time is the file's mtime before it was read, so a touched file counts as changed, and a change
+during the import belongs to the next one. places maps search path entries with symbolic links to
+their targets, because a deployment may switch a link while an execution is importing.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ _recording: "Recorder | None" = None
 
 
 class Recorder:
-    """A finder before all others that notes what comes from the roots."""
+    """A meta path finder that records the modules imported from the roots."""
 
     def __init__(self, directory: str, roots: list[str]) -> None:
         self.directory = directory
@@ -47,7 +48,7 @@ class Recorder:
         _resolve(self.places)
         self.roots = tuple(os.path.join(place, "") for place in places.values())
         self.modules: dict[str, list[Any]] = {}
-        self.imports: set[str] = set()  # the words in the import statements of these modules
+        self.imports: set[str] = set()  # the names in their import statements
 
     def find_spec(
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
@@ -82,9 +83,10 @@ class Recorder:
             out.write(_json.dumps(index))
 
     def _record_deferred(self) -> bool:
-        """Records modules that functions may import when they run; False if there are no more.
+        """Records modules that functions may import later. Returns False if there were no new ones.
 
-        These are all that lie beside an imported module in its package, and of the search path those that import statements name.
+        These are the siblings of imported modules in packages, and the top-level modules that
+        import statements name.
         """
         places = {"": [root[:-1] for root in self.roots]}
         for name, (file, package, *_) in self.modules.items():
@@ -106,13 +108,13 @@ class Recorder:
             stem, suffix = os.path.splitext(entry)
             name = f"{prefix}.{stem}" if prefix else stem
             if name in self.modules or name in sys.modules or not stem.isidentifier() or stem == "__init__":
-                continue  # what was imported from elsewhere stays what it is
+                continue  # never shadow a module imported from elsewhere
             named = stem in self.imports
             if suffix == ".py" and (prefix or named):
                 self._record_file(name, os.path.join(directory, entry), False)
             elif not suffix and named:
                 self._record_file(name, os.path.join(directory, entry, "__init__.py"), True)
-                if name not in self.modules:  # a package needs no such file
+                if name not in self.modules:  # a namespace package
                     self._record_siblings(name, os.path.join(directory, entry))
 
     def _record_file(self, name: str, file: str, package: bool) -> None:
@@ -122,11 +124,11 @@ class Recorder:
                 source = data.read()
             self.record(name, file, package, source, compile(source, file, "exec", dont_inherit=True), time)
         except (OSError, SyntaxError, ValueError):
-            pass  # it is read as it is when it is imported
+            pass  # it will be imported from disk
 
 
 def imports(code: CodeType) -> Iterator[str]:
-    """The names in import statements, also in those of functions."""
+    """Yields the names in import statements, including those inside functions."""
     from opcode import EXTENDED_ARG, opmap
 
     operations, arguments = code.co_code[::2], code.co_code[1::2]
@@ -198,14 +200,14 @@ class _SnapshotLoader(SourceFileLoader):
 
 
 def _text(path: str) -> str:
-    from importlib.util import decode_source  # here, because importing it takes some milliseconds
+    from importlib.util import decode_source  # slow to import
 
     with open(path, "rb") as file:
         return decode_source(file.read())
 
 
 def _resolve(places: dict[str, str]) -> None:
-    """Puts the places into the search path, also into that of sub-processes."""
+    """Replaces symbolic links in sys.path and PYTHONPATH with their recorded targets."""
     if places:
         sys.path[:] = [places.get(entry, entry) for entry in sys.path]
         entries = os.environ.get("PYTHONPATH", "").split(os.pathsep)
@@ -226,7 +228,7 @@ def install(directory: str) -> None:
 
 
 def file(name: str) -> str:
-    """The file of a module in the snapshot, "" if it has none."""
+    """Returns the file of a module in the snapshot, or ""."""
     return _installed.modules[name][0] if _installed is not None and name in _installed.modules else ""
 
 
@@ -235,7 +237,7 @@ def serves(directory: str) -> bool:
 
 
 def recorded(name: str) -> tuple[CodeType, str] | None:
-    """The code of a module in the snapshot, which may not have been imported, and the package in which its relative imports begin."""
+    """Returns the code of a module in the snapshot, imported or not, and its package."""
     known = _installed or _recording
     if known is None or name not in known.modules:
         return None

@@ -3,7 +3,8 @@
 asyncio decides by what completes first. So each result is handed over alone, when the loop has
 nothing else to do, and the order is recorded wherever several things could have come next. On
 replay the recorded order is enforced: results wait for their turn, and timers fire early or are
-held back. A timer is left alone while no result is awaited, so tasks that call nothing run as usual.
+held back. A timer is left alone while no result is awaited, so tasks that call nothing run as
+usual.
 """
 
 from __future__ import annotations
@@ -71,7 +72,7 @@ class Wait(_Event):
         self._order = order
         self.key: _context.Key | None = None  # of the handle
         self.suspend_at: float | None = None  # inside suspense, on the monotonic clock
-        self.wake_at: float | None = None  # of a sleep that may give up the process
+        self.wake_at: float | None = None  # of a sleep that may release the process
         self.suspend: Callable[[], None] = lambda: None
 
     def is_for(self, name: str) -> None:
@@ -211,16 +212,17 @@ class Order:
         self.schedule()
 
     def _suspend_if_asleep(self) -> None:
-        """Gives up the process if nothing but the end of a long sleep can happen."""
+        """Releases the process if nothing but the end of a long sleep can happen."""
         if not self._waits or any(wait.wake_at is None for wait in self._waits):
             return
         self._prune()
-        sockets = len(self.loop._selector.get_map()) if hasattr(self.loop, "_selector") else 2  # one is the loop's own
+        # One is the loop's own.
+        sockets = len(self.loop._selector.get_map()) if hasattr(self.loop, "_selector") else 2
         if not self._timers and sockets <= 1:
             min(self._waits, key=lambda wait: wait.wake_at or 0).suspend()
 
     def _suspend_if_due(self) -> None:
-        """Gives up the process inside suspense, if nothing but the end of a handle can happen."""
+        """Releases the process inside suspense, if nothing but the end of a handle can happen."""
         if len(self._waits) > _MAX_HANDLES or any(wait.key is None for wait in self._waits):
             return
         due = min((wait.suspend_at for wait in self._waits if wait.suspend_at is not None), default=None)
@@ -240,7 +242,8 @@ class Order:
         return len(self._waits) > 1 or bool(self._waits and self._timers)
 
     def _key(self, event: _Event) -> str:
-        """Names an event by its handle or call site, and by its place among the pending ones there."""
+        """Names an event by its handle or call site, and by its place among the pending ones there.
+        """
         return f"{event.name} {self._peers(event.kind, event.name or '').index(event)}"
 
     def _find(self, observation: Observation) -> _Event | None:

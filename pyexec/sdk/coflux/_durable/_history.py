@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 # The requests that act on what was observed.
 EFFECTS = frozenset(("submit_execution", "submit_input", "cancel", "label", "suspend"))
 
-# Starts the key of a sleep after which a checkpointed loop continues with its next turn.
+# Starts the key of a sleep after which a checkpointed loop continues with its next iteration.
 _LAST = "last "
 
 _USE_SLEEP = (
@@ -74,7 +74,8 @@ class History:
         self._suspensions: int = given.get("suspensions", 0)
         self.maps: list[str] = []  # the targets of parallel maps that have not run to their end
         self._wrote_checkpoint = False
-        self._steered: set[str] = set(given.get("steered", ()))  # checkpoints that earlier attempts completed turns with
+        # Checkpoints that earlier attempts completed iterations with.
+        self._steered: set[str] = set(given.get("steered", ()))
         self._recurrent: bool = given.get("recurrent", False)
         self._rewound: set[str] = set()
         for observation in given.get("observations", ()):
@@ -105,7 +106,8 @@ class History:
         self._losers = {key[1] for key in losers}
         if found[1]["status"] != "ok":
             self.failed(keys[winner][1])
-        if cancel_remaining:  # after the winner is recorded: a replay would find the losers final too
+        # After the winner is recorded: a replay would find the losers final too.
+        if cancel_remaining:
             self.cancelled(losers)
             context.cancel(losers)
         return winner
@@ -144,7 +146,10 @@ class History:
                 self.flush()
 
     def _track_handling(self) -> None:
-        """Notes which failures a call may be a reaction to. Other threads and coroutines just go on."""
+        """Notes which failures a call may be a reaction to.
+
+        Other threads and coroutines just continue.
+        """
         frames = stack()
         if sys.exc_info()[0] is not None or any(frame.f_code is self._code for frame in frames):
             self._unhandled.clear()
@@ -167,10 +172,12 @@ class History:
         return value
 
     def sleep(self, milliseconds: int, blocking: bool) -> Observation:
-        """Returns the observation whose value is the start of a sleep, in microseconds since 1970."""
+        """Returns the observation whose value is the start of a sleep, in microseconds since 1970.
+        """
         with self._lock:
             key = str(milliseconds)
-            if not self._recorded.get(("sleep", key)):  # the duration may be random, or the code new
+            if not self._recorded.get(("sleep", key)):
+                # The duration may be random, or the code new.
                 others = [(queue[0]["id"], other) for (kind, other), queue in self._recorded.items() if kind == "sleep" and queue and other.isdigit()]
                 key = min(others)[1] if others else key
             if found := self._replay("sleep", key):
@@ -182,14 +189,14 @@ class History:
             return self.add("sleep", key, time.time_ns() // 1000)
 
     def unfinished_sleep(self) -> float:
-        """Returns the time until which a resumed loop waits before its next turn, or 0."""
+        """Returns the time until which a resumed loop waits before its next iteration, or 0."""
         last = [(key, each) for (kind, key), queue in self._recorded.items() if kind == "sleep" and key.startswith(_LAST) for each in queue]
         for _, each in last:
             self.get_iterations().until_next_checkpoint(each["id"])
         return max((each["value"] / 1e6 + int(key.removeprefix(_LAST)) / 1e3 for key, each in last), default=0)
 
     def map_number(self, number: int) -> int:
-        """Returns the number of the next map, past those of completed turns."""
+        """Returns the number of the next map, past those of completed iterations."""
         while ("done", f"map {number}") in self._recorded:
             number += 1
         if (iterations := self.iterations) is not None and iterations.mapped(number):
@@ -197,7 +204,9 @@ class History:
         return number
 
     def lost_variables(self) -> list[str]:
-        """Returns the variables that have collected the results of turns which are now skipped."""
+        """Returns the variables that have collected the results of iterations which are now
+        skipped.
+        """
         return [key.removeprefix("variable ") for kind, key in self._recorded if kind == "done" and key.startswith("variable ")]
 
     def add(self, kind: str, key: str, value: int = 0) -> Observation:
@@ -286,7 +295,8 @@ class History:
                     self._context.channel.notify("checkpoint_update", {"execution_id": self._context.execution_id, **params, "observations": observations or []})
 
     def read(self, name: str) -> None:
-        """Notes a read of a checkpoint, and objects if it uses a value that a replay has inflated."""
+        """Notes a read of a checkpoint, and objects if it uses a value that a replay has inflated.
+        """
         self.get_iterations().read(name)
         counted = self._recorded.get(("done", f"counter {name}"))
         if counted and ("done", f"total {name}") not in self._recorded and [line_of(frame) for frame in stack()[:1]] != [counted[0]["key"]]:
@@ -321,10 +331,11 @@ class History:
             self.flush({"take_back": names}, [{"kind": "redo"}])
 
     def rewinds(self, name: str, is_initial: Callable[[], bool]) -> bool:
-        """Reports whether a checkpoint is kept in memory only, because a write has put it back to its start.
+        """Reports whether a checkpoint is kept in memory only, because a write has put it back to
+        its start.
 
         A resumed function would then run its finished loop again. So the checkpoint is dropped with
-        all that it has completed, and a replay goes through every turn and finds its calls.
+        all that it has completed, and a replay goes through every iteration and finds its calls.
         """
         with self._lock:
             iterations = self.get_iterations()

@@ -1,8 +1,8 @@
 """Finds the calls and observations that a checkpoint completes.
 
-A resumed loop skips the turns that its checkpoint has counted. Their calls must then not answer
-equal calls of later turns, while a call ahead of the loop must still be found. So each event is
-noted with the line that every frame was at, and _loops says which lines a write completes.
+A resumed loop skips the iterations that its checkpoint has counted. Their calls must then not
+answer equal calls of later iterations, while a call ahead of the loop must still be found. So each
+event is noted with the line that every frame was at, and _loops says which lines a write completes.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _GENERATOR = 0x220  # inspect.CO_GENERATOR and CO_ASYNC_GENERATOR
 # own stack does not show the loop that it belongs to.
 _readers: contextvars.ContextVar[dict[str, Snapshot]] = contextvars.ContextVar("coflux_readers")
 
-# The loops over streams that the code is in. Other asyncio tasks do not belong to their turns.
+# The loops over streams that the code is in. Other asyncio tasks do not belong to their iterations.
 _collecting: contextvars.ContextVar[set[object]] = contextvars.ContextVar("coflux_collecting")
 
 
@@ -58,22 +58,29 @@ class Iterations:
         self._reads: dict[tuple[CodeType, str], set[tuple[int, CodeType | None]]] = {}
         self._call_lines: dict[CodeType, set[int]] = {}  # the lines that have made calls
         self._latest_readers: dict[str, Snapshot] = {}  # for threads, which inherit nothing
-        self._restarts: dict[tuple[CodeType, int], bool] = {}  # by write: it marks the start of a turn
-        self._tails: dict[FrameType, Block] = {}  # the blocks whose checkpoint is set for this turn
-        self.steering = ""  # the checkpoint that has completed a turn last
-        self._companions: dict[str, set[str]] = {}  # by such a checkpoint: those set in its turns
+        # By write: it marks the start of an iteration.
+        self._restarts: dict[tuple[CodeType, int], bool] = {}
+        # The blocks whose checkpoint is set for this iteration.
+        self._tails: dict[FrameType, Block] = {}
+        self.steering = ""  # the checkpoint that has completed an iteration last
+        # By such a checkpoint: those set in its iterations.
+        self._companions: dict[str, set[str]] = {}
         self._since_read: list[Event] = []  # calls that a condition on a checkpoint may skip
         self._fragile = False  # a loop has state that a replay might lose
-        self._expiring: list[Event] = []  # sleeps that the next completed turn drops
+        self._expiring: list[Event] = []  # sleeps that the next completed iteration drops
         self._called = False  # since the last write
-        self._unsettled: set[str] = set()  # checkpoints that a replay would read changed, and change again
+        # Checkpoints that a replay would read changed, and change again.
+        self._unsettled: set[str] = set()
         self._collected: set[str] = set()  # variables that a replay would lose
-        self._counters: dict[str, bool] = {}  # by checkpoint that a loop adds to: a replay adds again
+        # By checkpoint that a loop adds to: a replay adds again.
+        self._counters: dict[str, bool] = {}
         self.last_iteration = LastIteration()
-        self._collectors: dict[object, list[Event]] = {}  # by loop over a stream, which knows its turns
+        # By loop over a stream, which knows its iterations.
+        self._collectors: dict[object, list[Event]] = {}
 
     def call(self, params: dict[str, object]) -> list[dict[str, Any]]:
-        """Notes the call or prompt that is sent next, and returns the records to send ahead of it."""
+        """Notes the call or prompt that is sent next, and returns the records to send ahead of it.
+        """
         frames, number = stack(), self._channel.next_request
         params["site"] = site = " ".join(map(line_of, frames[:3])) or "?"
         for frame in self._with_readers(frames):
@@ -90,25 +97,27 @@ class Iterations:
         return [{"kind": "checkpoint", "request": number + 1}]  # a resumed function may skip it
 
     def observed(self, number: int) -> bool:
-        """Notes an observation, and reports whether its turn is already complete."""
+        """Notes an observation, and reports whether its iteration is already complete."""
         return bool(self._note(Event("observation", number), stack()))
 
     def mapped(self, number: int) -> bool:
-        """Notes a map, and reports whether its turn is already complete."""
+        """Notes a map, and reports whether its iteration is already complete."""
         return bool(self._note(Event("map", number), stack()))
 
     def is_iteration_complete(self) -> bool:
-        """Reports whether the code is behind the write that completed the current turn."""
+        """Reports whether the code is behind the write that completed the current iteration."""
         return any(block.certain or not block.loop for _, block in self._current_tails(stack()))
 
     def is_safe_to_replay(self) -> bool:
-        """Reports whether a replay would neither skip the rest of this turn nor have other values."""
+        """Reports whether a replay would neither skip the rest of this iteration nor have other
+        values.
+        """
         frames = stack()
         tails = self._current_tails(self._with_readers(frames))
         return not self._unsettled and not self._fragile and all(frame in frames[:1] and frame.f_lineno >= block.final for frame, block in tails)
 
     def until_next_checkpoint(self, number: int) -> None:
-        """Drops an observation with the next turn that is completed."""
+        """Drops an observation with the next iteration that is completed."""
         self._expiring.append(Event("observation", number))
 
     def enter(self, owner: object) -> None:
@@ -145,7 +154,8 @@ class Iterations:
                 self._unsettled.add(name)
             for frame, block in blocks:
                 if not block.certain and not block.loop and loops and frame is loops[0][0]:
-                    continue  # a guard of the function says nothing about the turns of its loop
+                    # A guard of the function says nothing about the iterations of its loop.
+                    continue
                 records += self._complete_block(frame, block, loops, unchanged) + self._note_state(name, frame, block)
             records += [] if blocks else self._note_counter(name)
             if self._call_lines and (ending := next((each for each in loops if each[1].tests_last), None)):
@@ -161,7 +171,9 @@ class Iterations:
         return any(block.certain and block.loop for each in {name, *self._latest_readers} for _, block in self._blocks(each))
 
     def rewind(self, name: str) -> set[str]:
-        """Returns the checkpoints that belong to the turns of one, which no longer completes any."""
+        """Returns the checkpoints that belong to the iterations of one, which no longer completes
+        any.
+        """
         self.last_iteration = LastIteration()
         self._tails.clear()
         return self._companions.pop(name, {name})
@@ -203,7 +215,9 @@ class Iterations:
         return [event for line in inside for event in lines.pop(line) if not event.done and not (line in indexed and event.caller == id(frame))]
 
     def _complete_block(self, frame: FrameType, block: Block, loops: list[tuple[FrameType, Block]], unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
-        """Completes the events of a block. loops are the certain ones around the write, the innermost first."""
+        """Completes the events of a block. loops are the certain ones around the write, the
+        innermost first.
+        """
         if not block.certain:
             events = self._take(frame, block)
             self._tails.setdefault(frame, block)
@@ -213,7 +227,8 @@ class Iterations:
             return calls + _complete([event for event in events if event.kind != "call" and not block.loop])
         if not block.loop or block is loops[0][1]:
             return self._complete_iteration(frame, block, block.indexed if len(loops) == 1 else frozenset(), unchanged)
-        if loops[0][0].f_code.co_flags & _GENERATOR:  # each of its turns is one of this loop too
+        if loops[0][0].f_code.co_flags & _GENERATOR:
+            # Each of its iterations is one of this loop too.
             ahead = {event for events in self._lines(loops[0][0]).values() for event in events}
             return _complete([event for event in self._take(frame, block) if event not in ahead])
         return _complete_earlier_iterations(self._lines(frame), block, frame.f_lineno)
@@ -229,7 +244,8 @@ class Iterations:
             return []
         self.steering = name
         self._companions.setdefault(name, {name}).update(written)
-        # These totals turn out to belong to skipped turns. A key drops a record if the code changes.
+        # These totals turn out to belong to skipped iterations. A key drops a record if the code
+        # changes.
         calls = [f"total {each}" for each in written if self._counters.get(each)]
         self._counters.update(dict.fromkeys(written, False))
         if block.collects and self._call_lines and block.collects not in self._collected:
@@ -248,7 +264,7 @@ class Iterations:
         return [{"kind": "done", "call": f"counter {name}", "key": line_of(frames[0])}] if self._counters[name] else []
 
     def _complete_iteration(self, frame: FrameType, block: Block, indexed: frozenset[int], unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
-        # A loop that first stores where it is, unchanged at first, resumes with the same turn.
+        # A loop that first stores where it is, unchanged at first, resumes with the same iteration.
         if (site := (frame.f_code, frame.f_lineno)) not in self._restarts:
             self._restarts[site] = not any(block.first <= line <= block.last for line in self._lines(frame)) and unchanged()
         if not self._restarts[site]:
@@ -257,7 +273,9 @@ class Iterations:
         return _complete(events)
 
     def _note(self, event: Event, frames: list[FrameType]) -> bool | None:
-        """Returns whether the event's turn is certainly complete, or None if no write precedes it."""
+        """Returns whether the event's iteration is certainly complete, or None if no write precedes
+        it.
+        """
         with self._lock:
             everywhere = self._with_readers(frames)
             tails = self._current_tails(everywhere)
@@ -278,7 +296,7 @@ class Iterations:
         with self._lock:
             for frame in frames:
                 if frame in self._tails and frame.f_lineno not in self._tails[frame].tail:
-                    del self._tails[frame]  # the next turn has begun, or the block has ended
+                    del self._tails[frame]  # the next iteration has begun, or the block has ended
             return [(frame, self._tails[frame]) for frame in frames if frame in self._tails]
 
 

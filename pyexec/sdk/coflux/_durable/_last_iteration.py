@@ -1,8 +1,8 @@
-"""Takes back the turn that has ended a checkpointed loop which tests at its end.
+"""Takes back the iteration that has ended a checkpointed loop which tests at its end.
 
-A resumed `while True: ...; position.set(...); if last: break` would take one more turn. So once
-such a loop has ended, its checkpoints are stored as they were a turn earlier. A replay repeats
-that turn, finds its calls, and leaves the loop in the same way.
+A resumed `while True: ...; position.set(...); if last: break` would take one more iteration. So
+once such a loop has ended, its checkpoints are stored as they were an iteration earlier. A replay
+repeats that iteration, finds its calls, and leaves the loop in the same way.
 """
 
 from __future__ import annotations
@@ -18,15 +18,17 @@ if TYPE_CHECKING:
 
 
 class LastIteration:
-    """The writes of the current turn, and the loop that they may have ended."""
+    """The writes of the current iteration, and the loop that they may have ended."""
 
     def __init__(self) -> None:
         self._written: dict[str, dict[int, int]] = {}  # by checkpoint: the line of each frame
-        self._loop: tuple[Snapshot, int, Block] | None = None  # its frame, and the line of the write
+        # Its frame, and the line of the write.
+        self._loop: tuple[Snapshot, int, Block] | None = None
         self.taken_back: list[str] = []
 
     def write(self, name: str, frames: list[FrameType]) -> bool:
-        """Notes a write, and reports whether the node has to remember the value that it replaces."""
+        """Notes a write, and reports whether the node has to remember the value that it replaces.
+        """
         self.advance(writing=True)
         lines = {id(frame): frame.f_lineno for frame in frames}
         repeated, self._written[name] = self._written.get(name) == lines, lines
@@ -36,11 +38,11 @@ class LastIteration:
         return [name for name, lines in self._written.items() if block.first <= lines.get(id(frame), -1) <= block.last]
 
     def completed(self, frame: FrameType, block: Block) -> None:
-        """Notes that the loop may end with the turn that a write has just completed."""
+        """Notes that the loop may end with the iteration that a write has just completed."""
         self._loop = Snapshot([frame]), frame.f_lineno, block
 
     def advance(self, writing: bool = False) -> None:
-        """Forgets the turn if the next one has begun."""
+        """Forgets the iteration if the next one has begun."""
         if self._loop is not None:
             where, line, block = self._loop
             if any(block.first <= frame.f_lineno < line + writing for frame in where.live()):

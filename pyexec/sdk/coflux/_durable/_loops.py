@@ -1,8 +1,8 @@
 """Reads the source of a function to find the blocks that a checkpoint lets it skip.
 
-Nothing at run time tells `for i in range(done.get(), n)`, which resumes at a later turn, from a
-loop that only reports its progress, which starts again. The difference is whether the value of the
-checkpoint reaches a condition.
+Nothing at run time tells `for i in range(done.get(), n)`, which resumes at a later iteration, from
+a loop that only reports its progress, which starts again. The difference is whether the value of
+the checkpoint reaches a condition.
 """
 
 from __future__ import annotations
@@ -30,17 +30,19 @@ class Block(NamedTuple):
     last: int
     certain: bool
     loop: bool = False
-    tail: range = range(0)  # the lines that follow the write within its turn
+    tail: range = range(0)  # the lines that follow the write within its iteration
     final: int = 0  # the line of the last statement among those
-    indexed: frozenset[int] = frozenset()  # lines whose calls get the number of the turn
-    tests_last: bool = False  # the loop may end after a write, so a resumed one would take another turn
-    collects: str = ""  # a variable that a resumed loop has only the later turns in
+    indexed: frozenset[int] = frozenset()  # lines whose calls get the number of the iteration
+    # The loop may end after a write, so a resumed one would take another iteration.
+    tests_last: bool = False
+    collects: str = ""  # a variable that a resumed loop has only the later iterations in
     fragile: bool = False  # a replay may lose other state, or its lines cannot be told apart
 
 
 @functools.cache
 def blocks(code: CodeType, line: int, reads: frozenset[int], own: frozenset[int], calls: frozenset[int], inherited: bool) -> tuple[list[Block], bool]:
-    """Returns what a write at a line completes, outermost first, and whether the line passes the value on.
+    """Returns what a write at a line completes, outermost first, and whether the line passes the
+    value on.
 
     reads: the lines at which the checkpoint was read.
     own: those of them that did not leave the reading to the function that the line calls.
@@ -50,7 +52,8 @@ def blocks(code: CodeType, line: int, reads: frozenset[int], own: frozenset[int]
     tree = _parse(code.co_filename)
     if tree is None:
         return [Block(0, sys.maxsize, False)] if own else [], inherited
-    path = [node for node in ast.walk(tree) if isinstance(node, ast.stmt) and node.lineno <= line <= _last(node)]  # outermost first
+    # Outermost first.
+    path = [node for node in ast.walk(tree) if isinstance(node, ast.stmt) and node.lineno <= line <= _last(node)]
     start = max((index for index, node in enumerate(path) if isinstance(node, _FUNCTIONS)), default=None)
     if start is None or code.co_name.startswith("<"):  # a lambda or a comprehension
         return [], inherited
@@ -76,7 +79,8 @@ def blocks(code: CodeType, line: int, reads: frozenset[int], own: frozenset[int]
 
 @functools.cache
 def adds_in_a_loop(code: CodeType, line: int) -> bool:
-    """Reports whether a write adds to the value that it reads, once for each turn of a loop."""
+    """Reports whether a write adds to the value that it reads, once for each iteration of a loop.
+    """
     tree = _parse(code.co_filename)
     around = [node for node in ast.walk(tree) if isinstance(node, (ast.stmt, ast.Call)) and node.lineno <= line <= _last(node)] if tree else []
     writes = [node for node in around if isinstance(node, ast.Call) and getattr(node.func, "attr", "") in ("set", "update") and _reading(node)]
@@ -95,8 +99,8 @@ def _reads_of(function: ast.stmt, line: int) -> frozenset[int]:
 
 
 def _tail(path: list[ast.stmt], line: int) -> ast.stmt | None:
-    """Returns the last statement of path[0] that always follows a write in the same turn."""
-    if isinstance(path[-1], _FOR):  # a generator sets the checkpoint between two turns
+    """Returns the last statement of path[0] that always follows a write in the same iteration."""
+    if isinstance(path[-1], _FOR):  # a generator sets the checkpoint between two iterations
         return None
     block = next((node for node in reversed(path[1:-1]) if isinstance(node, ast.If)), path[0])
     body: list[ast.stmt] = getattr(block, "body")
@@ -109,7 +113,7 @@ def _tail(path: list[ast.stmt], line: int) -> ast.stmt | None:
 def _indexed(loop: ast.stmt) -> frozenset[int]:
     """Returns the lines of a loop over a range whose calls all have its variable as an argument.
 
-    Their arguments tell the turns apart, so they are found again wherever the loop resumes.
+    Their arguments tell the iterations apart, so they are found again wherever the loop resumes.
     """
     if not isinstance(loop, ast.For) or not isinstance(loop.iter, ast.Call) or _path(loop.iter.func) != "range":
         return frozenset()
@@ -127,7 +131,8 @@ class _Flow:
     def __init__(self, function: ast.FunctionDef | ast.AsyncFunctionDef, reads: frozenset[int], inherited: bool) -> None:
         self._reads = reads
         starts = Counter(node.lineno for node in ast.walk(function) if isinstance(node, ast.stmt))
-        self.shared = {line for line, count in starts.items() if count > 1}  # lines with several statements
+        # Lines with several statements.
+        self.shared = {line for line, count in starts.items() if count > 1}
         self._spelled = {node.lineno for node in _reading(function)} & self.shared
         self._names = {node.arg for node in ast.walk(function.args) if isinstance(node, ast.arg)} if inherited else set()
         self._assignments = assignments = list(_assignments(function))
@@ -157,7 +162,8 @@ class _Flow:
                 return Block(node.lineno, _last(node), not restarts and not self._polls(node, node.body))
             exits = [each.test for each in _own_statements(node) if isinstance(each, ast.If) and isinstance(each.body[-1], (ast.Break, ast.Return))]
             if isinstance(node.test, ast.Constant) and any(isinstance(each, ast.Call) and isinstance(each.func, ast.Name) and not each.args for test in exits for each in ast.walk(test)):
-                return Block(node.lineno, _last(node), False)  # a test such as finished() may read the checkpoint
+                # A test such as finished() may read the checkpoint.
+                return Block(node.lineno, _last(node), False)
         elif isinstance(node, ast.If) and self.depends(node.test):
             body = node.body + node.orelse
             loop = next((each for each in reversed(outer) if isinstance(each, _LOOPS)), None)
@@ -171,7 +177,9 @@ class _Flow:
         return None
 
     def _restarts(self, loop: ast.While, calls: frozenset[int]) -> bool:
-        """Reports whether a loop also has a position of its own, which the checkpoint does not restore."""
+        """Reports whether a loop also has a position of its own, which the checkpoint does not
+        restore.
+        """
         counters, consumed = set(), set()
         for each in ast.walk(loop):
             if isinstance(each, ast.AugAssign):
@@ -186,13 +194,15 @@ class _Flow:
         return bool((consumed | counters & {name for each in uses for name in _mentions(each)}) - self._names - {""})
 
     def _feeds(self, loop: ast.While, calls: frozenset[int]) -> bool:
-        """Reports whether the checkpoint reaches a call of a task in a loop, or a loop inside it."""
+        """Reports whether the checkpoint reaches a call of a task in a loop, or a loop inside it.
+        """
         headers = [each.iter if isinstance(each, _FOR) else each.test for each in ast.walk(loop) if isinstance(each, _LOOPS)]
         made = [each for each in ast.walk(loop) if isinstance(each, ast.Call) and not calls.isdisjoint(range(each.lineno, _last(each) + 1))]
         return any(self.depends(each) for each in [*headers, *made])
 
     def tests_last(self, loop: ast.stmt, write: int) -> bool:
-        """Reports whether a loop can end for a reason that its first test does not see on resume."""
+        """Reports whether a loop can end for a reason that its first test does not see on resume.
+        """
         if not isinstance(loop, _LOOPS):
             return False
         if any(isinstance(each, (ast.Break, ast.Return)) and each.lineno >= write for each in _own_statements(loop)):
@@ -202,7 +212,9 @@ class _Flow:
         return isinstance(loop, ast.While) and any(not self.depends(initial[name]) for name in _mentions(loop.test) & changed & initial.keys())
 
     def carried(self, loop: ast.stmt, function: ast.stmt, calls: frozenset[int]) -> dict[str, ast.expr]:
-        """Returns the variables, with their first values, that a loop may change for the code after it."""
+        """Returns the variables, with their first values, that a loop may change for the code after
+        it.
+        """
         if not isinstance(loop, _LOOPS):
             return {}
         inside, after = _mentions(loop), {each.id for each in ast.walk(function) if isinstance(each, ast.Name) and each.lineno > _last(loop)}
@@ -232,7 +244,8 @@ class _Flow:
         return _suspends(body) and any(isinstance(each, exits) for condition in conditions for each in ast.walk(condition))
 
     def _guards(self, loop: ast.stmt, exits: type[ast.stmt] | tuple[type[ast.stmt], ...]) -> list[ast.If]:
-        """Returns the conditions in a loop that depend on the checkpoint and leave the turn."""
+        """Returns the conditions in a loop that depend on the checkpoint and leave the iteration.
+        """
         return [
             node for node in _own_statements(loop)
             if isinstance(node, ast.If) and self.depends(node.test) and any(isinstance(each, exits) for each in node.body + node.orelse)
@@ -281,7 +294,10 @@ def _path(node: ast.AST) -> str:
 
 
 def _is_position(test: ast.expr, loop: ast.For | ast.AsyncFor) -> bool:
-    """Reports whether a condition asks if a turn is done. One such as a spending cap stays true for it."""
+    """Reports whether a condition asks if an iteration is done.
+
+    One such as a spending cap stays true for it.
+    """
     if any(isinstance(each, (ast.In, ast.NotIn)) for each in ast.walk(test)):
         return not _mentions(test).isdisjoint(_mentions(loop.target))
     index = loop.target.elts[0] if isinstance(loop.target, ast.Tuple) else loop.target

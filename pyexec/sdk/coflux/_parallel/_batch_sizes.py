@@ -1,4 +1,4 @@
-"""The sizes of the batches that map() and imap() have made, for a caller that is called again.
+"""Stores the batch sizes of map() and imap() for later attempts of the caller.
 
 A later attempt has to make the same batches to find their results. It may start its maps in another
 order, or skip some, so a map is recognized by its target and its first item.
@@ -20,18 +20,21 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-# An execution may have 200 checkpoints, most of which are the user's: so many calls of map share one, and after MAPS of them there are no batches.
+# An execution may have 200 checkpoints, most of them the user's, so maps share them. Maps beyond
+# MAX_BATCHED_MAPS are not batched.
 MAPS_PER_CHECKPOINT = 50
 MAX_BATCHED_MAPS = 5000
 
 _PREFIX = "_maps"
 
-_lock = allocate_lock()  # held while one of those that share a checkpoint changes it
+_lock = allocate_lock()  # guards changes to the shared checkpoints
 _claimed: set[int] = set()  # the slots of the maps of this execution
 
 
 class Sizes:
-    """Those of the next map() of this execution: the step from which on each size holds, and the one before which the last one does."""
+    """The batch sizes of one map: (first step, size) pairs, then the step at which the last one
+    ends.
+    """
 
     def __init__(self) -> None:
         context = _context.current()
@@ -46,7 +49,8 @@ class Sizes:
         self.inherited = 0  # the steps for which an earlier attempt has chosen sizes
 
     def load(self, target: str, first: tuple[Any, ...]) -> None:
-        """Reads the sizes that earlier attempts have used, given the arguments of the first call."""
+        """Reads the sizes that earlier attempts have used, given the arguments of the first call.
+        """
         from zlib import crc32
 
         prefix = f"{crc32(ascii((target, _outline(first, 3))).encode()):x}."
@@ -56,7 +60,8 @@ class Sizes:
             self._slot = similar.get(self._owner, min(similar.values(), default=None))
             if self._slot is not None:
                 _claimed.add(self._slot)
-            slot = self._position if self._slot is None else self._slot  # only the first item may have changed
+            # Only the first item may have changed.
+            slot = self._position if self._slot is None else self._slot
             self._known = (0,) if self._slot is None and slot in _claimed else _shared(slot).get(slot, (0,))
         self.inherited = self._known[-1]
         if self.inherited and self._owner not in similar:
@@ -66,7 +71,7 @@ class Sizes:
         return self._known
 
     def set(self, known: tuple[Any, ...]) -> None:
-        """Returns when they are committed."""
+        """Stores the sizes and waits for the commit."""
         with _lock:
             if self._slot is None:
                 self._slot = self._free_slot()
@@ -76,7 +81,10 @@ class Sizes:
             self._known = known
 
     def _free_slot(self) -> int:
-        """Returns a slot that no other map has. The search is short, so that a step with endless attempts reuses slots."""
+        """Returns a slot that no other map has.
+
+        The search is short, so that a step with endless attempts reuses slots.
+        """
         nearby = range(self._position, min(self._position + MAPS_PER_CHECKPOINT, MAX_BATCHED_MAPS))
         return next((slot for slot in nearby if slot not in _shared(slot).values()), self._position)
 

@@ -12,21 +12,23 @@ if TYPE_CHECKING:
 
     from coflux._target import Target
 
-# How many bytes the items of a batch take in memory, about.
+# The approximate max memory of a batch's items.
 MAX_BATCH_BYTES = 1 << 20
 
 
-# How many handles, assets and streams may be among the items of a batch, or among its results: the mesh keeps each of them in its tables.
+# The max number of handles, assets and streams in a batch's items or results. The mesh stores a row
+# for each.
 MAX_REFERENCES = 256
 
 
 def unbatchable_reason(target: Target[..., Any]) -> str:
-    """Why each call of the target needs a step of its own; "" if one may make several."""
+    """Returns why the target's calls cannot be batched, or "" if they can."""
     options = target.options
     reasons = {
         "it is a workflow": target.kind == "workflow",
         "it is a stub": target.stub,
-        "it has yield": bool(getattr(getattr(target.fn, "__code__", None), "co_flags", 0) & 0x220),  # CO_GENERATOR, CO_ASYNC_GENERATOR
+        # CO_GENERATOR, CO_ASYNC_GENERATOR.
+        "it has yield": bool(getattr(getattr(target.fn, "__code__", None), "co_flags", 0) & 0x220),
         "it has the option wait": bool(options.wait),
         "it has a cache": options.cache is not None,
         "it has the option defer": options.defer is not None,
@@ -35,13 +37,13 @@ def unbatchable_reason(target: Target[..., Any]) -> str:
         "it has a memo": bool(options.memo) or options.memo is None and _context.active() and _context.current().memo,
         "it has a rate": any("rate" in bound for _, bound in target.shared),
         "its concurrency depends on an argument": any("{" in name for name, _ in target.shared),
-        "it has a limit of processor time": "cpu" in target.limits,
+        "it has a CPU time limit": "cpu" in target.limits,
     }
     return next((reason for reason, holds in reasons.items() if holds), "")
 
 
 def with_one_retry_less(target: Target[..., Any]) -> Target[..., Any]:
-    """The target for a call that was made once already."""
+    """Returns the target for a call that has used up its first attempt."""
     from coflux._options import Retries
 
     retries = target.options.retries
@@ -54,7 +56,8 @@ def with_one_retry_less(target: Target[..., Any]) -> Target[..., Any]:
 
 
 def estimate_size(value: Any) -> int:
-    """How many bytes a value takes, about. Of a list or dict, the first parts count for all."""
+    """Estimates the size of a value in bytes. Collections are extrapolated from their first items.
+    """
     if is_reference(value):
         return MAX_BATCH_BYTES // MAX_REFERENCES
     size = sys.getsizeof(value)

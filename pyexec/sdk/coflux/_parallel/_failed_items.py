@@ -72,7 +72,8 @@ class FailedItems:
         item = {"batch": batch, "index": index, "failure": failure, "unrecorded": unrecorded}
         try:
             return FailedItem(batch, failure, submit(self._target, args, type="item", item=item))
-        except (OSError, TypeError, ValueError):  # the arguments cannot be sent any more, such as a file that was removed
+        except (OSError, TypeError, ValueError):
+            # The arguments cannot be sent any more, such as a file that was removed.
             return FailedItem(batch, failure, None)
 
     def settle(self, items: Iterable[FailedItem]) -> None:

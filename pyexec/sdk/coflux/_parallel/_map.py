@@ -1,13 +1,16 @@
-"""Many calls of one target, whose results come in order: map() and imap().
+"""Parallel map: map() and imap(), with results in order.
 
-The first calls are steps of their own, as if they had been submitted one by one. If they turn out to be short, later ones are made in
-batches: a step calls the function for about a second's worth of items (_batch). The caller keeps a bounded number of steps under way.
+The first calls are individual steps. If they turn out to be short, later calls are batched: one
+step processes about a second's worth of items (_runtime/_batch.py). The caller keeps a bounded
+window of steps in flight.
 
-If processes have to import the module themselves, and that takes a while, the first steps are batches, too, although they have one item. Batches
-share processes then, and say how long the calls took without the import. If that is long, the next steps are ordinary calls.
+If executors must import the module themselves and that is slow, the first steps are single-item
+batches. These share processes, and report how long the calls took without the import. If the calls
+are slow, the next steps are ordinary calls again.
 
-A caller that is called again, after a loss or a suspension, has to make the same calls to find their results. So the size of batches
-is kept in a checkpoint before it is used. Everything else follows from the items and from results, which are the same again.
+A caller that is restarted after a loss or a suspension must make the same calls to find their
+results. So batch sizes are stored in a checkpoint before they are used. Everything else follows
+deterministically from the items and results.
 """
 
 from __future__ import annotations
@@ -34,29 +37,32 @@ if TYPE_CHECKING:
     from coflux._handles import Execution
     from coflux._target import Target
 
-INITIAL_WINDOW = 64  # under way at first
-FULL_WINDOW = 1024  # steps under way, once it is known how long calls take: more than most meshes can run at once
-WIDEN_TIMEOUT = 3  # seconds without a result after which there may be twice as many
-IMPORT_TIME_FACTOR = 3  # times as long as here the import of the module may take elsewhere
-MAX_WINDOW = 10_000  # steps under way, if the first of them takes much longer than the others
-STEPS_PER_SIZE = 32  # how many steps have batches of one size
-MAX_SIZE_CHANGES = 1000  # of the size of batches, after which there are no more of them
-MIN_SAMPLES = 8  # results after which batches are made
-SLOW_CALL = 5.0  # seconds that a call takes if another import before it does not matter
-UNBATCHED = -1  # stands among the sizes for steps that are no batches, where others with one item are
-QUICK_CALL = 0.1  # seconds until a result, if calls certainly are short
-MAX_PENDING_ITEMS = 200_000  # items under way in batches
-MAX_PENDING_BYTES = 128 << 20  # bytes that these take, about
+INITIAL_WINDOW = 64  # steps in flight at first
+FULL_WINDOW = 1024  # once call durations are known; more than most meshes have slots
+WIDEN_TIMEOUT = 3  # seconds without a result before the window doubles
+IMPORT_TIME_FACTOR = 3  # how much longer the import may take on other nodes
+MAX_WINDOW = 10_000  # reached if the first step is much slower than the others
+STEPS_PER_SIZE = 32  # steps between changes of the batch size
+MAX_SIZE_CHANGES = 1000  # after this many, batching stops
+MIN_SAMPLES = 8  # results needed before batching starts
+SLOW_CALL = 5.0  # seconds from which a call dwarfs the import time
+UNBATCHED = -1  # a stored size that means ordinary calls, not single-item batches
+QUICK_CALL = 0.1  # seconds below which calls are certainly short
+MAX_PENDING_ITEMS = 200_000  # items in flight in batches
+MAX_PENDING_BYTES = 128 << 20  # their approximate size
 MAX_BATCH_SIZE = 10_000  # items in a step
-BATCH_SECONDS = 1.0  # that a batch is to take
-BATCH_OVERRUN_FACTOR = 3.0  # times as long, it begins no further call
-REFILL_TIMEOUT = 30.0  # seconds that a later attempt waits for a generator to fill a batch as it did before
-GRACE_PERIOD = 2.0  # seconds that a map which raises waits for its other batches, to give their failed items steps
-GROW_AFTER_STEPS = 1000  # After so many steps batches take longer and longer, because each step takes some kB on each node until the run is over.
+BATCH_SECONDS = 1.0  # the target duration of a batch
+BATCH_OVERRUN_FACTOR = 3.0  # a batch starts no call after this multiple of its target duration
+REFILL_TIMEOUT = 30.0  # seconds that a later attempt waits for a generator to refill a batch
+# Seconds that a failing map waits for other batches to report their failed items.
+GRACE_PERIOD = 2.0
+# After this many steps, batches get longer, because each step costs some kB on every node until the
+# run ends.
+GROW_AFTER_STEPS = 1000
 
 
 class _Part:
-    """Some of the items, which a step works on."""
+    """The items of one step."""
 
     __slots__ = ("first", "items", "seconds", "cost", "handle", "since", "problem", "alone")
 
@@ -64,8 +70,8 @@ class _Part:
         self.first, self.items, self.seconds, self.cost = first, items, seconds, cost
         self.handle: Execution[Any] | None = None
         self.since = time.monotonic()
-        self.problem: BaseException | None = None  # that the iterable has raised
-        self.alone = False  # its step is an ordinary call, and no batch
+        self.problem: BaseException | None = None  # raised by the iterable
+        self.alone = False  # an ordinary call, not a batch
 
 
 class ParallelMap:
@@ -73,7 +79,8 @@ class ParallelMap:
         check(target, chunksize)
         if problem := target.problem():
             raise TypeError(problem)
-        # A loop over a stream inside of suspense goes on behind the items that were taken, but here their results may not have been given yet.
+        # Inside suspense, a stream loop resumes after the items it has taken, but their results may
+        # not have been yielded yet. So disable suspense for the iterables.
         context = contextvars.copy_context()
         context.run(_context.suspense_timeout_ms.set, None)
         self._target, self._items = target, context.run(lambda: zip(*iterables))
@@ -88,32 +95,35 @@ class ParallelMap:
         self._failed = _failed_items.FailedItems(target)
         self._unread: dict[int, _failed_items.FailedItem] = {}  # of the current batch, by position
         self._repaired = _failed_items.repaired(target)
-        self._taken = self._submitted = self._closed = 0  # items; steps that were submitted, and that are over
-        self._size, self._item_seconds = 1 if self._unbatched else chunksize or 1, 0.0  # seconds for an item
+        # Items taken; steps submitted; steps finished.
+        self._taken = self._submitted = self._closed = 0
+        self._size, self._item_seconds = 1 if self._unbatched else chunksize or 1, 0.0
         self._parts: deque[_Part] = deque()
         self._queue: SimpleQueue[_Part | None] = SimpleQueue()
         self._credits: SimpleQueue[None] = SimpleQueue()
-        self._weight = 0.0  # bytes of an item
-        self._pending: list[tuple[Any, ...]] = []  # the items for the next step, as far as they were taken
-        self._lock = allocate_lock()  # held while they change, and while they become a step
-        self._pause = 0.0  # seconds that the last item took to come
-        self._steps = 0  # for which there is room in all
-        self._paid = 0  # what was taken out of it for the next step
+        self._weight = 0.0  # bytes per item
+        self._pending: list[tuple[Any, ...]] = []  # the items taken for the next step
+        self._lock = allocate_lock()  # guards _pending and its submission
+        self._pause = 0.0  # seconds spent waiting for the last item
+        self._steps = 0  # the size of the window
+        self._paid = 0  # credits acquired for the next step
         self._open: set[_Part] = set()
         self._sizes = None if self._unbatched or chunksize else Sizes()
-        self._measured = self._tried = False  # whether a batch has said how long calls take, and whether one was made for that
-        self._settled = 0  # the step from which on another size may hold
-        self._shared = False  # also steps with one item are batches
-        self._ordinary = False  # but not the next ones
+        # Whether a batch has reported its duration; whether a trial batch was sent.
+        self._measured = self._tried = False
+        self._settled = 0  # the step from which the size may change
+        self._shared = False  # single-item steps are batches, too
+        self._ordinary = False  # overrides _shared for the next steps
         self._ended = False  # no more steps are submitted
-        self._abandoned = False  # the loop was left before its end, so the other results are not wanted
+        self._abandoned = False  # the consumer stopped early, so the remaining results are unwanted
         self._direct = all(hasattr(iterable, "__len__") for iterable in iterables)
         if self._direct and min(map(len, iterables), default=0) <= INITIAL_WINDOW:  # type: ignore[arg-type]
             self._sizes = None
         if self._sizes is not None:
-            self._context.require_own_step()  # as the sizes are in a checkpoint
+            self._context.require_own_step()  # the sizes need a checkpoint
         self._widen(INITIAL_WINDOW)
-        if not self._direct:  # its items may take their time, while results are there already
+        if not self._direct:
+            # The iterable may block while results are already available.
             start_new_thread(context.run, (self._submit, True))
 
     def results(self) -> Iterator[Any]:
@@ -128,12 +138,13 @@ class ParallelMap:
             raise
         finally:
             self._ended = True
-            self._credits.put(None)  # for the thread that submits, which may wait for room
+            self._credits.put(None)  # wake the submitting thread
 
-    # Submitting, in a thread of its own if the items come from a generator or a stream.
+    # Submission. It runs in its own thread if the items come from a generator or a stream.
 
     def _submit(self, wait: bool) -> None:
-        """Submits steps for which there is room; with wait, until there are no more items."""
+        """Submits steps while the window has room. With wait, it continues until the items run out.
+        """
         while not self._ended:
             try:
                 while not self._paid or self._paid < self._cost():
@@ -141,7 +152,8 @@ class ParallelMap:
                         self._credits.get(wait)
                     except Empty:
                         return
-                    if self._ended or _context.current() is not self._context:  # the process may have gone on to another execution
+                    if self._ended or _context.current() is not self._context:
+                        # A reused process may have moved on to another execution.
                         return
                     if not self._paid:
                         self._resize()
@@ -149,7 +161,7 @@ class ParallelMap:
                 self._take()
             except BaseException as exc:
                 with self._lock:
-                    self._submit_pending()  # what the iterable has given before it failed
+                    self._submit_pending()  # the items from before the failure
                     self._end(exc)
 
     def _take(self) -> None:
@@ -171,7 +183,7 @@ class ParallelMap:
                     return
 
     def _submit_pending(self) -> None:
-        """Makes a step of the items that were taken."""
+        """Submits the pending items as a step."""
         items, self._pending = self._pending, []
         if not items or self._ended:
             return
@@ -196,7 +208,7 @@ class ParallelMap:
             _history.continues_map.reset(token)
 
     def _end(self, problem: BaseException | None) -> None:
-        """Submits nothing more; the problem is raised behind the results."""
+        """Stops submitting. problem is raised after the earlier results."""
         if not self._ended:
             self._ended = True
             part = _Part(self._taken, [])
@@ -204,12 +216,12 @@ class ParallelMap:
             self._queue.put(None if problem is None else part)
 
     def _flush_partial(self, waited: float) -> None:
-        """Makes a step of what was taken, because more items take their time. Each that follows has a step until many come at once again."""
+        """Submits a partial batch because the iterable is slow, and drops the batch size to 1."""
         with self._lock:
             if self._sizes is None or not self._pending or not self._queue.empty():
                 return
             if self._submitted < self._sizes.inherited and waited < REFILL_TIMEOUT:
-                return  # a smaller batch would not find the result of the one that an earlier attempt has made
+                return  # a smaller batch would not match that of the earlier attempt
             self._sizes.inherited = 0
             known = [entry for entry in self._sizes.get()[:-1] if entry[0] < self._submitted]
             self._settled = self._submitted + 1 + MIN_SAMPLES
@@ -218,11 +230,11 @@ class ParallelMap:
             self._submit_pending()
 
     def _seconds(self) -> float:
-        """How long the next batch is to take."""
+        """Returns the target duration of the next batch."""
         return max(BATCH_SECONDS, self._submitted / GROW_AFTER_STEPS)
 
     def _cost(self) -> int:
-        """How much of the room a step takes: large batches count as several steps."""
+        """Returns the credits that a step takes: large batches count as several steps."""
         if self._size == 1:
             return 1
         return min(max(1, self._size * self._steps // MAX_PENDING_ITEMS, int(self._size * self._weight) * self._steps // MAX_PENDING_BYTES), INITIAL_WINDOW)
@@ -230,7 +242,7 @@ class ParallelMap:
     def _resize(self) -> None:
         if self._sizes is None or self._submitted < max(self._settled, INITIAL_WINDOW):
             return
-        known = self._sizes.get()  # the step from which on each size holds, and the one before which the last one does
+        known = self._sizes.get()  # (first step, size) pairs, then the end of the last one
         if self._submitted >= known[-1]:
             size, steps = self._next_size() if len(known) < MAX_SIZE_CHANGES else (1, STEPS_PER_SIZE)
             similar = len(known) > 1 and (size == known[-2][1] or known[-2][1] / 2 < size < known[-2][1] * 2)
@@ -241,20 +253,23 @@ class ParallelMap:
         self._settled = next((start for start, _ in known[:-1] if start > self._submitted), known[-1])
 
     def _begin(self, sizes: Sizes, first: tuple[Any, ...]) -> bool:
-        """Decides whether the first steps are batches, and keeps that with the sizes."""
+        """Decides whether the first steps are batches, and stores the decision with the sizes."""
         sizes.load(f"{self._target.module}/{self._target.name}", first)
         known = sizes.get()
-        # Only the decision for batches is stored, so a later attempt of a durable run must not come to another one.
+        # Only a decision for batches is stored, so a resumed durable step must not decide
+        # differently.
         resumed = (self._context.history is not None or self._context.no_history) and not self._context.execution_id.endswith(":1")
-        if len(known) == 1 and (self._context.import_seconds() > QUICK_CALL and not resumed or "gpu" in self._target.needs):  # GPUs are chosen before the import
+        if len(known) == 1 and (self._context.import_seconds() > QUICK_CALL and not resumed or "gpu" in self._target.needs):
+            # GPUs are chosen before the import.
             known = ((0, 1), INITIAL_WINDOW)
             sizes.set(known)
         return bool(known[0] == (0, 1))
 
     def _next_size(self) -> tuple[int, int]:
-        """The size of the next batches, and for how many steps it holds.
+        """Returns the size of the next batches, and for how many steps it applies.
 
-        Only a batch says how long its calls took. The steps of one call may have waited for a slot, so if they seem to be slow, two calls are tried.
+        Only batches report the duration of their calls. Individual steps may have waited for a
+        slot, so if they seem slow, a trial batch of two is sent.
         """
         if self._closed >= MIN_SAMPLES and (self._measured or self._item_seconds < QUICK_CALL):
             if self._shared and self._item_seconds > SLOW_CALL:
@@ -270,7 +285,7 @@ class ParallelMap:
         if len(part.items) == 1 and (target is not None or not self._shared):
             part.alone = True
             part.handle = (target or self._target).submit(*part.items[0])
-            part.items = [()]  # which may have been large
+            part.items = [()]  # free the arguments
             return part
         options = self._target.options
         settings: dict[str, object] = {"first": part.first}
@@ -283,12 +298,12 @@ class ParallelMap:
         target = self._batched
         if options.timeout_ms:
             settings["timeout"] = limit = options.timeout_ms / 1000
-            # The process looks after the timeout of each call itself. This one is for a process that is stuck.
+            # The executor enforces the timeout of each call. This one catches a stuck process.
             target = target._with(timeout=10 + (limit * self._chunksize if self._chunksize else limit + BATCH_OVERRUN_FACTOR * part.seconds))
         part.handle = target._submit_batch(part.items, settings)
         return part
 
-    # Receiving, in the thread of the loop.
+    # Results. These methods run in the consumer's thread.
 
     def _next(self) -> _Part | None:
         if self._direct:
@@ -308,7 +323,7 @@ class ParallelMap:
         return self._parts.popleft()
 
     def _results_of(self, part: _Part) -> Iterator[Any]:
-        """The results of the items of a step."""
+        """Yields the results of a step's items."""
         if part.problem is not None:
             raise part.problem
         try:
@@ -335,10 +350,12 @@ class ParallelMap:
         results, failures = found["results"], found["failures"]
         done = len(results)
         item_seconds = max(found["seconds"] / done, 1e-9)
-        if len(part.items) == 1 and self._measured:  # the first call in a process may take longer than others
+        if len(part.items) == 1 and self._measured:
+            # The first call in a process may take longer than others.
             item_seconds = min(item_seconds, self._item_seconds)
         self._item_seconds, self._measured = item_seconds, True
-        if self._steps < FULL_WINDOW and self._closed >= MIN_SAMPLES:  # now it is known how much a batch can take, so many may be under way
+        if self._steps < FULL_WINDOW and self._closed >= MIN_SAMPLES:
+            # The batch size is now known, so the full window is safe.
             self._widen(FULL_WINDOW)
         self._continue(part, done)
         if not failures:
@@ -375,7 +392,8 @@ class ParallelMap:
         return part
 
     def _report(self, batch: _Part, failures: dict[int, dict[str, Any]]) -> dict[int, _failed_items.FailedItem]:
-        """Gives the items that have failed for good their steps, and returns them by position."""
+        """Creates steps for the items that have failed permanently, and returns them by position.
+        """
         assert batch.handle is not None
         failed = {
             position: self._failed.submit(batch.handle.id, batch.first + position, batch.items[position], failure)
@@ -386,7 +404,9 @@ class ParallelMap:
         return failed
 
     def _report_rest(self) -> None:
-        """Reports the failed items of the batches whose results are not read, because the map raises."""
+        """Reports the failed items of the batches whose results are not read, because the map
+        raises.
+        """
         with self._lock:
             self._ended = True
         deadline = time.monotonic() + GRACE_PERIOD
@@ -402,7 +422,7 @@ class ParallelMap:
                 pass
 
     def _continue(self, part: _Part, done: int) -> None:
-        """Submits the items that the batch had no time for, in smaller batches."""
+        """Resubmits the items that the batch had no time for, in smaller batches."""
         size = min(max(1, int(part.seconds / self._item_seconds)), MAX_BATCH_SIZE)
         rest = [_Part(part.first + i, part.items[i : i + size], part.seconds) for i in range(done, len(part.items), size)]
         for each in rest:
@@ -417,7 +437,8 @@ class ParallelMap:
 
     def _outcome(self, part: _Part) -> Any:
         assert part.handle is not None
-        if _context.suspense_timeout_ms.get() is not None:  # the caller is suspended if it takes longer
+        if _context.suspense_timeout_ms.get() is not None:
+            # The caller is suspended if it takes longer.
             return part.handle.result()
         timeout = WIDEN_TIMEOUT + (IMPORT_TIME_FACTOR * self._context.import_seconds() if self._shared and not self._measured else 0)
         while not self._ended and self._steps < MAX_WINDOW:
@@ -428,7 +449,7 @@ class ParallelMap:
         return part.handle.result()
 
     def _overtaken(self) -> bool:
-        """Whether half of the steps under way are over, although the first one is not."""
+        """Reports whether half of the steps in flight have finished before the first one."""
         while True:
             try:
                 part = self._queue.get(False)
@@ -445,7 +466,7 @@ class ParallelMap:
             return True
 
     def _widen(self, steps: int) -> None:
-        """Makes room for so many steps."""
+        """Grows the window to this many steps."""
         more, self._steps = steps - self._steps, steps
         for _ in range(more):
             self._credits.put(None)
@@ -458,7 +479,8 @@ class ParallelMap:
         if part.alone:
             elapsed = time.monotonic() - part.since + 1e-9
             self._item_seconds = min(self._item_seconds or elapsed, elapsed)
-            if self._steps < FULL_WINDOW and self._closed >= MIN_SAMPLES and (self._unbatched or self._measured and self._item_seconds > BATCH_SECONDS / 2):  # there will be no batches
+            if self._steps < FULL_WINDOW and self._closed >= MIN_SAMPLES and (self._unbatched or self._measured and self._item_seconds > BATCH_SECONDS / 2):
+                # There will be no batches.
                 self._widen(FULL_WINDOW)
         if _context.active() and part.handle is not None:
             _context.current().forget(part.handle._key)
@@ -498,7 +520,7 @@ def check(target: Target[..., Any], chunksize: int | None) -> None:
 
 
 def warn_if_uneven(name: str, iterables: tuple[object, ...]) -> None:
-    """As with Python's own map, the shortest iterable ends it. That is seldom what somebody meant who has given lists or texts."""
+    """Warns if sequences differ in length: as with the built-in map, the shortest one ends it."""
     lengths = [len(each) for each in iterables if isinstance(each, (list, tuple, str))]
     if len(set(lengths)) > 1:
         sizes = " and ".join(map(str, lengths))
@@ -507,7 +529,7 @@ def warn_if_uneven(name: str, iterables: tuple[object, ...]) -> None:
 
 
 def _batch_error(exc: Exception, part: _Part) -> Exception:
-    """What has ended a batch as a whole, such as the loss of its process; it is not known by which of its items."""
+    """Adds the item range to an error that ended a whole batch, such as a crash."""
     if len(part.items) == 1:
         return exc
     text = f"{exc}, while it worked on the items {part.first} to {part.first + len(part.items) - 1}"

@@ -1,8 +1,9 @@
-"""An execution that makes several calls of its target, one after the other. map() and imap() send it when the calls are short.
+"""Executes a batch: several calls of one target in sequence, sent by map() and imap().
 
-Its results are as if each call were a step. Each call has its own timeout, working directory, random numbers and context variables. Calls share no
-objects, because a function may change one that it has returned. A call that needs a step of its own, for a retry, a checkpoint or a suspension, is made
-again in one.
+The results are as if each call were a step. Each call has its own timeout, working directory,
+random state and context variables. Calls share no objects, because a function may mutate one that
+it has returned. A call that needs its own step, for a retry, a checkpoint or a suspension, is
+repeated in one.
 """
 
 from __future__ import annotations
@@ -27,18 +28,22 @@ if TYPE_CHECKING:
 
     from coflux._context import Context
 
-# A batch whose results take more bytes in memory than this makes no further call.
+# A batch stops once its results take this much memory.
 MAX_RESULT_BYTES = 32 << 20
 
-# Values of these types stay as they are, whatever a later call does.
+# Values of these types need no copy.
 _IMMUTABLE = frozenset((str, int, float, bool, bytes, type(None)))
 
 
 def run(context: Context, target: _target.Target[..., Any], items: Sequence[Any], settings: dict[str, Any]) -> dict[str, object]:
-    """Makes the calls and gives the wire value of what came of them. With "seconds" in the settings, it begins no call after that time;
-    with "single", each item is the one argument of its call; "alone" lists the positions of items that it leaves to steps of their own.
+    """Runs the calls and returns a wire value with the results in order and the failures by
+    position.
 
-    What it returns names all results in order, and by position how the other calls have ended, in the form in which select gives outcomes.
+    Failures have the format of select outcomes. settings may contain:
+
+    seconds: no call starts after this time.
+    single: each item is the only argument of its call.
+    alone: the positions of the items that need their own steps.
     """
     context.in_batch = True
     calls = _Calls(context, target, settings.get("first", 0), settings.get("timeout"))
@@ -56,20 +61,20 @@ class _Calls:
         self._context, self._target, self._first, self._timeout = context, target, first, timeout
         self._results: list[object] = []
         self._failures: dict[int, dict[str, Any]] = {}
-        self.size = 0  # of the results, in bytes, about
+        self.size = 0  # approximate bytes of the results
         self._root = self._directory = os.getcwd()
-        self._clean: tuple[int, int] | None = None  # _standing of the empty directory
+        self._clean: tuple[int, int] | None = None  # the stamp of the empty directory
         self._restore = _seeded()
         self.began = time.monotonic()
         self._lock = allocate_lock()  # held while a call begins or ends
-        self._finished = allocate_lock()  # free when all calls are
+        self._finished = allocate_lock()  # released after the last call
         self._finished.acquire()
-        self._since: float | None = self.began  # when the present call began
+        self._since: float | None = self.began  # when the current call began
         if timeout:
             start_new_thread(self._enforce_timeout, ())
 
     def make(self, packed: Sequence[Any], alone: bool) -> None:
-        """One call, which finds the process as it was before the first one, but for what the code itself keeps."""
+        """Runs one call, after resetting the process state that earlier calls may have changed."""
         self._reset()
         value, size, failure = None, 0, None
         try:
@@ -87,7 +92,8 @@ class _Calls:
             if not isinstance(exc, SystemExit) or exc.code or isinstance(exc, _errors.ExecutionError):
                 failure = self._failed(len(self._results), exc, _encoder.format_call(self._target.name, packed))
         if os.getpid() != self._context.channel.pid:
-            _shutdown.exit_process()  # a process that user code forked has come to the end of the call: it is not the execution
+            # A child forked by user code has returned from the call. It is not the execution.
+            _shutdown.exit_process()
         if failure is not None:
             self._context.abandon()
         with self._lock:
@@ -117,7 +123,8 @@ class _Calls:
             return self._serialize()
 
     def _serialize(self) -> dict[str, object]:
-        retried = self._target.options.retries is not None  # then a step of its own says what becomes of the item
+        # If so, the item's own step decides its outcome.
+        retried = self._target.options.retries is not None
         self._context.failed_items = sum(
             failure["status"] != "alone" and (not retried or failure["error"].get("retryable") is False) for failure in self._failures.values()
         )
@@ -135,7 +142,9 @@ class _Calls:
         return {"status": "error", "error": {**error, "where": f"{call or self._target.name}, {where}"}}
 
     def _reset(self) -> None:
-        """Gives the call an empty working directory, if the module has not chosen one, and the random numbers that the module has seeded."""
+        """Provides an empty working directory, unless the module chose one, and restores seeded
+        RNGs.
+        """
         if _loader.directory():
             os.chdir(_loader.directory())
         elif self._clean is None or self._directory_stamp() != self._clean:
@@ -149,7 +158,9 @@ class _Calls:
             restore()
 
     def _directory_stamp(self) -> tuple[int, int] | None:
-        """Changes with each change of the working directory. None if it was changed a moment ago, as the clock of files is coarse."""
+        """Returns the working directory's inode and mtime, or None if the mtime is too recent to
+        trust.
+        """
         try:
             found = os.stat(".")
         except OSError:  # it was removed
@@ -157,7 +168,7 @@ class _Calls:
         return None if time.time_ns() - found.st_mtime_ns < 20_000_000 else (found.st_ino, found.st_mtime_ns)
 
     def _enforce_timeout(self) -> None:
-        """Ends the process when a call is over its time; the results that are there are kept."""
+        """Ends the process when a call times out, after sending the results so far."""
         assert self._timeout is not None
         while True:
             with self._lock:
@@ -178,7 +189,7 @@ class _Calls:
 
 
 def _isolate(value: Any) -> tuple[Any, int]:
-    """The value, copied if another call could change it, and its size in bytes. Items may share objects, and functions return what they change later."""
+    """Returns a copy of a mutable value, so that calls share no objects, and its size in bytes."""
     if type(value) in _IMMUTABLE:
         return value, sys.getsizeof(value)
     if is_reference(value):
@@ -187,12 +198,12 @@ def _isolate(value: Any) -> tuple[Any, int]:
 
     try:
         return _fragments.round_trip(value)
-    except Exception:  # what cannot be passed on is refused when the results are sent
+    except Exception:  # unpicklable values are rejected when the results are sent
         return value, sys.getsizeof(value)
 
 
 def _seeded() -> list[Callable[[], object]]:
-    """What gives the generators that the import has seeded their state back."""
+    """Returns functions that restore the RNGs that the import has seeded."""
     found: list[Callable[[], object]] = []
     fork_safety = sys.modules.get("coflux._runtime._fork_safety")
     for name in getattr(fork_safety, "_seeded", ()):

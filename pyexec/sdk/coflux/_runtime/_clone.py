@@ -1,8 +1,8 @@
-"""Forks a process whose parent is this process's parent, which the standard library has no function for.
+"""Forks a sibling process with clone(CLONE_PARENT), which the standard library does not offer.
 
-The system call is made between the interpreter's own steps before and after a fork. What libc's fork would do beside it is
-nothing to a process with one thread, except for handlers that libraries have registered with it: where others than those of
-Python itself are loaded, it must be done another way.
+The raw system call runs between the interpreter's own fork hooks. For a single-threaded process it
+is equivalent to libc's fork, except that pthread_atfork handlers are skipped. So it must not be
+used if third-party native libraries are loaded.
 """
 
 from __future__ import annotations
@@ -16,18 +16,19 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 _PR_GET_TID_ADDRESS = 40
-_FLAGS = 0x8000 | 0x200000 | 0x1000000 | 17  # CLONE_PARENT, CLONE_CHILD_CLEARTID, CLONE_CHILD_SETTID, SIGCHLD
+# CLONE_PARENT, CLONE_CHILD_CLEARTID, CLONE_CHILD_SETTID, SIGCHLD.
+_FLAGS = 0x8000 | 0x200000 | 0x1000000 | 17
 
-# The call's number, and which argument is the address of the thread's id.
+# The system call number, and the index of its child_tid argument.
 _CALLS = {"x86_64": (56, 3), "aarch64": (220, 4)}
 
 
-# What extensions of the standard library are linked with.
+# The libraries that standard library extensions link to.
 _PLAIN = ("libcrypto", "libssl", "libsqlite3", "libz", "libbz2", "liblzma", "libffi", "libexpat", "libuuid", "libm.")
 
 
 def libraries() -> set[str]:
-    """The shared libraries that are loaded, without those of the standard library."""
+    """Returns the loaded shared libraries, except those of the standard library."""
     own = os.path.join("lib-dynload", "")
     found = set()
     with open("/proc/self/maps", "rb") as file:
@@ -41,14 +42,14 @@ def libraries() -> set[str]:
 
 
 def threads() -> int:
-    """Those that only the kernel knows, too."""
+    """Returns the number of threads, including native ones."""
     return len(os.listdir("/proc/self/task"))
 
 
 def sibling(warmup_runs: int) -> Callable[[], int] | None:
-    """What forks: it returns the new process's id, 0 in the new process and a negative number when there is none.
+    """Returns a fork function, or None on unsupported architectures and without glibc.
 
-    None where it cannot be done: the numbers are those of some machines, and only glibc is known to go along.
+    The function returns the child's pid, 0 in the child, and a negative number on failure.
     """
     call = _CALLS.get(os.uname().machine)
     try:
@@ -59,9 +60,10 @@ def sibling(warmup_runs: int) -> Callable[[], int] | None:
         return None
     import ctypes
 
-    # Calls through PyDLL keep the interpreter's lock.
+    # Calls through PyDLL hold the GIL.
     python, libc = ctypes.pythonapi, ctypes.PyDLL(None)
-    thread = ctypes.c_void_p()  # where libc keeps the thread's id: the kernel writes the new one there, as for libc's fork
+    # Where libc stores the thread id. The kernel writes the child's there, as with fork().
+    thread = ctypes.c_void_p()
     if libc.prctl(_PR_GET_TID_ADDRESS, ctypes.byref(thread), 0, 0, 0) != 0 or not thread.value:
         return None
     raw = libc.syscall
@@ -72,7 +74,7 @@ def sibling(warmup_runs: int) -> Callable[[], int] | None:
     for step in (before, in_child, in_parent):
         step.restype = None
 
-    # What runs in each new process must have run before (see _rehearsal).
+    # Warm up the code that runs in each child (see _warmup.py).
     for _ in range(warmup_runs):
         before()
         in_child()

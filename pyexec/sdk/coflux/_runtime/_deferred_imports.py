@@ -1,7 +1,7 @@
-"""Imports what functions of the imported modules import when they run, if it may bring tasks.
+"""Imports the modules that functions import lazily, if they may define tasks.
 
-A node that serves a module serves the tasks that the module calls. It has to know them before the call, also those that are
-imported inside a function because they are heavy or because two modules need each other.
+A node that serves a module also serves the tasks that it calls. It must know them in advance, even
+if they are imported inside a function.
 """
 
 from __future__ import annotations
@@ -24,13 +24,14 @@ def load(recorder: Recorder) -> None:
         for name in sorted(names):
             try:
                 __import__(name)
-            except (Exception, SystemExit) as exc:  # the function that imports it fails with the same error
+            except (Exception, SystemExit) as exc:  # the function will fail with the same error
                 print(f"Warning: Failed to import module {name}, which a function imports: {exc}", file=sys.stderr)
         tried |= names
 
 
 def _missing(recorder: Recorder) -> set[str]:
-    """The modules of the search path that imported functions name and that import this package, themselves or through others."""
+    """Returns the unloaded user modules that functions import and that transitively import coflux.
+    """
     everywhere: dict[str, set[str]] = {}
     wanted: set[str] = set()
     for name, (_, package, number, _) in recorder.modules.items():
@@ -49,7 +50,7 @@ def _missing(recorder: Recorder) -> set[str]:
 
 
 def _named(tree: ast.AST, home: str) -> Iterator[str]:
-    """What import statements name, in full. `from a import b` may mean the module a.b."""
+    """Yields the absolute names in import statements. `from a import b` may mean the module a.b."""
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
             for alias in node.names:

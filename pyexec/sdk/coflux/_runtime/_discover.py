@@ -22,7 +22,7 @@ from coflux._runtime import (
 )
 from coflux._signatures._manifest import describe_target
 
-# How many of them are named at most.
+# The max number of undecorated functions in a manifest.
 MAX_UNDECORATED = 1000
 
 
@@ -41,7 +41,8 @@ def main(names: list[str]) -> int:
     if recorder is not None:
         _deferred_imports.load(recorder)
     guard.end()
-    # Whoever serves a module serves what it calls, so the targets of all modules that were imported belong to it.
+    # A node that serves a module also serves its callees, so include the targets of all imported
+    # modules.
     targets = _target.importable() if found else []
     manifest: dict[str, Any] = {"targets": [describe_target(target) for target in targets if not target.refusal]}
     refused = [target.problem() for target in targets if target.refusal]
@@ -63,11 +64,11 @@ def main(names: list[str]) -> int:
         pass
     out.write(json.dumps(manifest) + "\n")
     out.flush()
-    os._exit(0)  # threads that a module has started must not keep this process
+    os._exit(0)  # do not wait for threads that a module has started
 
 
 def load(names: list[str], errors: list[dict[str, Any]]) -> set[str]:
-    """Imports the modules, and those inside them when they are packages, each once. Returns those that could be imported."""
+    """Imports the modules, recursing into packages. Returns the names that were imported."""
     found: set[str] = set()
     for name in names:
         _load(name, found, errors)
@@ -91,11 +92,12 @@ def _load(name: str, found: set[str], errors: list[dict[str, Any]]) -> None:
 
 
 def _submodules(module: ModuleType) -> list[str]:
-    """The modules and packages in a package."""
+    """Returns the modules and packages in a package."""
     path = list(getattr(module, "__path__", None) or [])
     names = {info.name for info in pkgutil.iter_modules(path)}
     if getattr(module, "__file__", None) is None:
-        # pkgutil passes over directories without an __init__.py. Where the package has none either, they are packages too.
+        # pkgutil skips directories without an __init__.py. In a namespace package, they are
+        # packages too.
         for directory in path:
             for entry in os.scandir(directory):
                 if entry.name.isidentifier() and entry.is_dir() and any(file.endswith(".py") for file in os.listdir(entry.path)):
@@ -104,7 +106,7 @@ def _submodules(module: ModuleType) -> list[str]:
 
 
 def _undecorated(names: set[str]) -> list[str]:
-    """The functions of modules that are neither tasks nor workflows: the decorator of one may have been forgotten."""
+    """Returns the public functions that are not targets, in case a decorator was forgotten."""
     found = []
     for name in sorted(names):
         for function, value in vars(sys.modules[name]).items():
@@ -128,12 +130,12 @@ def _describe(name: str, exc: BaseException) -> dict[str, Any]:
 
 
 def _hint(name: str, exc: BaseException) -> str:
-    """What to do about the name of a file, a module that is elsewhere, or an environment variable that is not there."""
+    """Returns advice for a file name given as a module, a missing module, or an unset variable."""
     if isinstance(exc, ModuleNotFoundError) and exc.name and f"{name}.".startswith(f"{exc.name}."):
         if name.endswith(".py"):
             return f": leave out .py, as in an import statement: {name[:-3]}"
         if os.environ.get("COFLUX_DEPLOYED"):
-            return ": the project has no such module. Look at modules in [tool.coflux] of its pyproject.toml"
+            return ": the project has no such module. Check modules in [tool.coflux] of its pyproject.toml"
         roots = os.environ.get("COFLUX_CODE_ROOTS", "").replace(os.pathsep, " or ")
         return f": it is not in {roots}; name the directory that contains it with --path" if roots else ""
     if not _error_hints.unset(exc):

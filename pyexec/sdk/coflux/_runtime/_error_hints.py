@@ -1,4 +1,4 @@
-"""Says what an execution lacks, and why: relative paths begin in its own directory, a deployment has not all files, and secrets are asked for."""
+"""Hints for common errors: relative paths, files missing from a deployment, undeclared secrets."""
 
 from __future__ import annotations
 
@@ -13,14 +13,15 @@ if TYPE_CHECKING:
     from typing import Any
 
 
-# Directories for temporary files, which each machine has for itself.
+# Temporary directories, which are local to each machine.
 _SHARED = ("/tmp/", "/var/tmp/")
 
 _PASS_ON = " To pass a file on, return coflux.asset(path) there, and call restore() on that here."
 
 
 def hint(exc: BaseException | None, file: str, home: str) -> str:
-    """What to write instead, or "". The file is that of the task's module, and home is the directory of the node."""
+    """Returns advice for an error, or "". file is the task's module, and home the node's directory.
+    """
     seen: set[int] = set()
     while exc is not None and id(exc) not in seen and not isinstance(exc, _errors.ExecutionError):
         seen.add(id(exc))
@@ -37,7 +38,7 @@ def hint(exc: BaseException | None, file: str, home: str) -> str:
                 "If the path of the database is relative, it begins in the working directory of this execution, which is empty at first."
                 + _suggestion("jobs.db")
             )
-        if _lacks_file(exc) or "No files found" in str(exc):  # the latter is DuckDB's
+        if _lacks_file(exc) or "No files found" in str(exc):  # DuckDB's message
             for path in _words(" ".join(word for word in str(exc).split() if "." in word or os.sep in word)):
                 if not os.path.lexists(path) and (hint := _found_in_project(path, file, home)):
                     return hint
@@ -46,20 +47,20 @@ def hint(exc: BaseException | None, file: str, home: str) -> str:
 
 
 def _lacks_file(exc: BaseException) -> bool:
-    """Whether a program has probably not found a file: shells and interpreters end with 2 or 127 then. Where it looked is known only without a cd."""
+    """Reports whether a subprocess probably missed a file: exit status 2 or 127, without a cd."""
     command = getattr(exc, "cmd", "")
     text = command if isinstance(command, str) else " ".join(map(str, command))
     return type(exc).__name__ == "CalledProcessError" and getattr(exc, "returncode", 0) in (2, 127) and "cd " not in text
 
 
 def for_missing_paths(missed: dict[str, bool], file: str, home: str) -> str:
-    """The same for paths at which the execution was told that there is nothing. missed says whether it wanted the files in them."""
+    """Like hint, for lookups that silently found nothing. missed says which ones were listings."""
     deployed = os.environ.get("COFLUX_DEPLOYED")
     for path, listed in missed.items():
         if os.path.isabs(path):
             return _removed_hint(path) if _missing_paths.is_of_other_execution(path) else _not_deployed_hint(os.path.relpath(path, deployed))
         if path.startswith(".") and path != ".env" and not path.startswith(".."):
-            continue  # the working directory itself, or what tools ask for, such as .git
+            continue  # the working directory, or what tools probe for, such as .git
         if hint := _found_in_project(path, file, home):
             return f"The task has found nothing at {path}. {hint}"
         if listed and deployed and not path.startswith(".."):
@@ -73,12 +74,12 @@ def for_missing_paths(missed: dict[str, bool], file: str, home: str) -> str:
 
 
 def _has_data(folder: str) -> bool:
-    """Whether there is more than code."""
+    """Reports whether a directory contains anything besides code."""
     return any(not name.startswith((".", "__")) and not name.endswith((".py", ".toml", ".lock", ".md")) for name in os.listdir(folder))
 
 
 def unset(exc: BaseException) -> str:
-    """The name of the environment variable that was read and is not there, or ""."""
+    """Returns the name of the unset environment variable that caused the error, or ""."""
     last = exc.__traceback__
     while last is not None and last.tb_next is not None:
         last = last.tb_next
@@ -125,7 +126,7 @@ def _removed_hint(path: str) -> str:
 
 
 def _found_in_project(path: str, file: str, home: str) -> str:
-    """Where the project has what the working directory lacks; "" if it has not."""
+    """Returns a hint if the path exists in the project instead of the working directory, or ""."""
     folder = os.path.dirname(os.path.abspath(file))
     for place, parents in ((folder, 1), (os.path.dirname(folder), 2), (home, 0)):
         found = os.path.normpath(os.path.join(place, path))
@@ -136,7 +137,7 @@ def _found_in_project(path: str, file: str, home: str) -> str:
 
 
 def _words(text: str) -> list[str]:
-    """What may be relative paths in a message; of a pattern the folder in which it begins."""
+    """Returns the possible relative paths in a message. A glob is reduced to its base directory."""
     found = []
     for word in text.split():
         path = _relative(word.strip("'\"`,:;()[]").rstrip("."))
@@ -147,7 +148,7 @@ def _words(text: str) -> list[str]:
 
 
 def _relative(path: str) -> str:
-    """The path as seen from the working directory; "" if it lies elsewhere."""
+    """Returns the path relative to the working directory, or "" if it is outside of it."""
     if not os.path.isabs(path):
         return path
     try:
@@ -158,7 +159,7 @@ def _relative(path: str) -> str:
 
 
 def _is_program(exc: BaseException, path: str) -> bool:
-    """Whether it is the name of a program, which is looked for in PATH."""
+    """Reports whether the path is a program name that was searched for in PATH."""
     last: Any = exc.__traceback__
     while last is not None and last.tb_next is not None:
         last = last.tb_next

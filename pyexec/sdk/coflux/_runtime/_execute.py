@@ -25,15 +25,16 @@ if TYPE_CHECKING:
 
     from coflux._runtime._reuse import Process
 
-_usage = _preload.import_isolated(lambda: __import__("coflux._runtime._usage")._runtime._usage)  # a project may have a resource.py
+# A project may have a resource.py.
+_usage = _preload.import_isolated(lambda: __import__("coflux._runtime._usage")._runtime._usage)
 
 _READY = _json.dumps({"method": "ready", "params": {"version": API_VERSION}}) + b"\n"
 
 
-# The node's, which modules see while they are imported.
+# The node's TMPDIR, which modules see at import time.
 _TMPDIR = os.environ.get("TMPDIR")
 
-# Of a task whose calls follow each other in one process, from the first of them on.
+# Set from the first call on if the process is reused.
 _process: Process | None = None
 
 
@@ -47,7 +48,8 @@ def main(channel: Channel | None = None) -> int:
 
 
 def run(channel: Channel) -> int | None:
-    """Waits for an execution and runs it, and those that follow in the same process; the exit status if there is none."""
+    """Runs executions until the process cannot be reused. Returns an exit status if none arrived.
+    """
     channel.send_raw(_READY)
     message = channel.command()
     if message is None:
@@ -61,7 +63,7 @@ def run(channel: Channel) -> int | None:
 
 
 def execute(channel: Channel, params: dict[str, Any]) -> bool:
-    """Runs one execution. Tells whether the process can run another one after it."""
+    """Runs one execution, and reports whether the process can be reused."""
     global _process
     process = _process
     directory = params.get("values_dir") or os.environ.get("TMPDIR") or "/tmp"
@@ -77,7 +79,8 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
     home = ""
     try:
         if process is None:
-            if params.get("environment"):  # before the import: libraries look at it once
+            # Before the import, because libraries read it only once.
+            if params.get("environment"):
                 os.environ.update(params["environment"])
             if params.get("processors"):
                 from coflux._runtime import _thread_limits
@@ -86,13 +89,14 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
             if params.get("snapshot") and not _snapshot.serves(params["snapshot"]):
                 _snapshot.install(params["snapshot"])
         target = find(params["module"], params["target"])
-        is_poll = params.get("look")  # for the trigger of the target, whose own options do not count
+        is_poll = params.get("look")  # a trigger poll, to which the target's options do not apply
         if target.options.streams is not None:
             context.streams = target.options.streams.wire()
-        context.streams = params.get("streams") or context.streams  # as the call has it
+        context.streams = params.get("streams") or context.streams  # the call's override
         if _loader.directory():
             os.chdir(_loader.directory())
-        elif params.get("working_dir"):  # after the import, which sees the same directory in every process
+        elif params.get("working_dir"):
+            # After the import, which must see the same directory in every process.
             home = os.getcwd() if process is None else process.home
             os.chdir(params["working_dir"])
             _missing_paths.begin()
@@ -102,7 +106,7 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
                 _set_temp_directory(params["temp_dir"])
             if target.limits and not is_poll:
                 _limits.apply(target.limits)
-            if params.get("secrets"):  # after the import, which sees none
+            if params.get("secrets"):  # after the import, which must not see them
                 os.environ.update(params["secrets"])
             if params.get("reuse"):
                 from coflux._runtime import _reuse
@@ -111,7 +115,7 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
         given = params.get("arguments") or []
         assets = any(reference and reference[0] == "asset" for value in given for reference in (value or {}).get("references") or ())
         if assets or "coflux._files" in sys.modules:
-            _context.enter(context)  # files are fetched while the arguments are read
+            _context.enter(context)  # files are downloaded during deserialization
         arguments = [deserialize(value) for value in given]
         if target.on is not None and arguments and type(arguments[0]).__module__ == "coflux._skipped":
             raise RuntimeError(arguments[0].reason)
@@ -145,10 +149,11 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
         except SystemExit as exc:
             if os.getpid() != channel.pid or exc.code or isinstance(exc, _errors.ExecutionError):
                 raise
-            value = process = None  # sys.exit() is a way to end well, and ends the process
+            value = process = None  # sys.exit() counts as success, but prevents reuse
         if os.getpid() != channel.pid:
-            _shutdown.exit_process()  # a process that user code forked has come to the end of the function: it is not the execution
-        if not context.writing:  # else it has hardly begun
+            # A child forked by user code has returned from the function. It is not the execution.
+            _shutdown.exit_process()
+        if not context.writing:  # otherwise its stream has only just started
             context.explain(None)
         result = value if params.get("items") else context.serialize(value, f"{target.name}() returned")
         context.settle()
@@ -171,13 +176,13 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
 
 
 def _set_temp_directory(directory: str) -> None:
-    """Temporary files go to the execution's own directory, unless the import of the module has chosen another one."""
+    """Points TMPDIR to the execution's directory, unless the module has changed it."""
     if os.environ.get("TMPDIR") != _TMPDIR:
         return
     os.environ["TMPDIR"] = directory
     tempfile: Any = sys.modules.get("tempfile")
     if tempfile is not None and tempfile.tempdir == (_TMPDIR or "/tmp"):
-        tempfile.tempdir = None  # it looks for the directory again
+        tempfile.tempdir = None  # clear the cached directory
 
 
 def find(module_name: str, name: str) -> _target.Target[..., Any]:
@@ -189,7 +194,7 @@ def find(module_name: str, name: str) -> _target.Target[..., Any]:
 
 
 def _explain(context: Context, exc: BaseException | None, target: _target.Target[..., Any], home: str) -> None:
-    """Logs what helps with an error beside its message, or with files that the function has not found."""
+    """Logs hints for an error, or for files that the function did not find."""
     versions = sys.modules.get("coflux._serialization._package_versions")
     for difference in versions.differences(exc is not None) if versions else ():
         context.log(4, difference, {})
@@ -201,7 +206,7 @@ def _explain(context: Context, exc: BaseException | None, target: _target.Target
     try:
         code: Any = getattr(unwrapped(target.fn), "__code__", None)
         hint = "" if code is None else _error_hints.hint(exc, code.co_filename, home) or _error_hints.for_missing_paths(missed, code.co_filename, home)
-    except Exception:  # of the error's own methods
+    except Exception:  # raised by the error's own methods
         return
     if hint:
         context.log(4, hint, {})

@@ -25,11 +25,11 @@ if TYPE_CHECKING:
 
 
 class NeedsOwnStep(BaseException):
-    """Ends a call that can only be made by a step of its own, because it suspends itself or has checkpoints."""
+    """Aborts a batched call that suspends or uses checkpoints, and so needs its own step."""
 
 
 class Submission:
-    """A submission on its way. Its reply is taken when it is needed, by any thread."""
+    """A submission in flight. Any thread may fetch its reply when it is needed."""
 
     def __init__(self, context: Context, number: int) -> None:
         self._context = context
@@ -39,7 +39,7 @@ class Submission:
         self._refusal: RuntimeError | None = None
 
     def execution_id(self) -> str:
-        """The id of what was submitted; raises when it was refused, each time."""
+        """Returns the id of the new execution, or raises on every call if it was rejected."""
         with self._lock:
             if self._id is None and self._refusal is None:
                 try:
@@ -52,7 +52,7 @@ class Submission:
             return self._id
 
     async def answered(self) -> None:
-        """Returns once execution_id() does not block any more, while the event loop goes on: others may submit meanwhile."""
+        """Waits, without blocking the event loop, until execution_id() would not block."""
         with self._lock:
             if self._id is not None or self._refusal is not None:
                 return
@@ -61,40 +61,46 @@ class Submission:
 
 
 class Context:
-    """Everything that an execution asks of the engine."""
+    """The state of an execution, and all its requests to the engine."""
 
     def __init__(self, channel: Channel, execution_id: str, directory: str) -> None:
         self.channel = channel
         self.execution_id = execution_id
         self.directory = directory  # for value files
-        self.over = False  # the final message was sent, nothing after it is heard while no stream is being written
-        self.writing = 0  # how many streams are
-        self.positions = count()  # of the streams that it opens
-        self.linger = 0.0  # for how many seconds the process may go on after that
-        self.scheduled_at: int | None = None  # for when the run was planned, epoch milliseconds
+        # The final message was sent. Later ones are ignored unless a stream is open.
+        self.over = False
+        self.writing = 0  # the number of streams being written
+        self.positions = count()  # numbers the streams that it opens
+        self.linger = 0.0  # seconds that the process may run after the final message
+        self.scheduled_at: int | None = None  # the run's planned time, in epoch milliseconds
         self.zone: str | None = None  # the time zone of its schedule, None = UTC
-        self.zone_offset: int | None = None  # seconds by which that was ahead of UTC then, by the node's rules
-        self.streams: dict[str, Any] = {"buffer": 0}  # how its streams are written, where the code does not say it
-        self.checkpoints: dict[str, Any] = {}  # what _checkpoints knows of them, by name
-        self.in_batch = False  # the process makes several calls, one after the other (_batch)
-        self.memo = False  # equal calls share one result, if they do not say otherwise
-        self.has_failed = False  # one of several calls has
-        self.failed_items = 0  # of a batch, for people: its result has their errors
-        self.maps = 0  # calls of map that may make batches
-        self.explain: Callable[[BaseException | None], None] = lambda exc: None  # logs what helps with an error, or with files that were not found
-        self.metrics: Any = None  # what _metrics remembers of this execution
+        # Its UTC offset in seconds at that time, according to the node.
+        self.zone_offset: int | None = None
+        self.streams: dict[str, Any] = {"buffer": 0}  # the default stream settings
+        self.checkpoints: dict[str, Any] = {}  # managed by _checkpoints, by name
+        self.in_batch = False
+        self.memo = False  # the run's default for memoization
+        self.has_failed = False  # a call in the batch has failed
+        self.failed_items = 0  # for display; the batch's result has the errors
+        self.maps = 0  # the number of maps that may use batches
+        # Logs hints for an error or for missing files.
+        self.explain: Callable[[BaseException | None], None] = lambda exc: None
+        self.metrics: Any = None  # managed by _metrics
         self.durable_run = False  # later attempts find its calls by their keys
         self.paths = EnginePaths()
-        self.answers: dict[str, count[int]] = {}  # by input: counts the asks that consumed its answer
-        self.history: History | None = None  # of a step of a durable run
-        self.no_history = ""  # why such a step has none
+        # By input: counts the asks that consumed its answer.
+        self.answers: dict[str, count[int]] = {}
+        self.history: History | None = None  # set for a step of a durable run
+        self.no_history = ""  # why a durable step has no history
         self.is_workflow = False
         self._groups = count()
         self._submissions: dict[int, Submission] = {}  # sent and not yet answered, in order
         self._outcomes: dict[Key, dict[str, Any]] = {}
 
     def submit(self, params: dict[str, object]) -> Submission:
-        """Sends a submission without waiting for the reply; settle reads the replies that were not needed."""
+        """Sends a submission without waiting for the reply; settle reads the replies that were not
+        needed.
+        """
         number = self.start("submit_execution", params)
         submission = Submission(self, number)
         self._submissions[number] = submission
@@ -105,17 +111,17 @@ class Context:
         return self.finish(number)
 
     def settle(self) -> None:
-        """Waits for every submission whose reply was not needed. A refused one raises here."""
+        """Waits for all unread submission replies, and raises if one was rejected."""
         while self._submissions:
             for submission in list(self._submissions.values()):
                 submission.execution_id()
 
     def abandon(self) -> None:
-        """Has settle forget the submissions until now: the call that made them has failed."""
+        """Forgets the pending submissions, because the call that made them has failed."""
         self._submissions.clear()
 
     def known(self, key: Key) -> dict[str, Any] | None:
-        """The outcome if it was seen before: the first one stays."""
+        """Returns the cached outcome of a handle. The first outcome is final."""
         return self._outcomes.get(key)
 
     def forget(self, key: Key) -> None:
@@ -125,7 +131,7 @@ class Context:
     def select(
         self, keys: list[Key], timeout_ms: int | None, suspend: bool, cancel_remaining: bool = False
     ) -> tuple[int, dict[str, Any]] | None:
-        """The first of the handles that is final, by its index, and how it ended; None when the time is over before."""
+        """Returns the index and outcome of the first handle that finishes, or None on timeout."""
         first = self.known(keys[0])
         if first is not None and (len(keys) == 1 or not cancel_remaining):
             return 0, first
@@ -133,9 +139,12 @@ class Context:
         return None if found is None else self._remember(keys, found)
 
     async def outcome(self, key: Key, timeout_ms: int | None, wait: Wait | None = None) -> dict[str, Any] | None:
-        """Returns the outcome of a handle without blocking the event loop. wait orders it among other events."""
+        """Returns the outcome of a handle without blocking the event loop. wait orders it among
+        other events.
+        """
         if wait is not None:
-            if timeout_ms is not None:  # the loop may be waiting for other things too, so it suspends as a whole
+            if timeout_ms is not None:
+                # The loop may be waiting for other things too, so it suspends as a whole.
                 self.require_own_step()
                 wait.suspend_at, timeout_ms = time.monotonic() + timeout_ms / 1000, None
             wait.key = key
@@ -151,7 +160,8 @@ class Context:
         return None if found is None else self._remember([key], found)[1]
 
     def reply_future(self, number: int) -> Future[None]:
-        """Is done, in the running event loop, once finish(number) does not block any more."""
+        """Returns a future of the running loop that completes once finish(number) would not block.
+        """
         import asyncio
 
         loop = asyncio.get_running_loop()
@@ -165,7 +175,7 @@ class Context:
             try:
                 loop.call_soon_threadsafe(wake)
             except RuntimeError:
-                pass  # the loop was closed, so nothing waits for the reply any more
+                pass  # the loop is closed, so nobody is waiting
 
         self.channel.on_reply(number, notify_loop)
         return reply
@@ -181,9 +191,9 @@ class Context:
         return self.start("select", params)
 
     def suspend_until(self, keys: list[Key]) -> None:
-        """Gives up the process until one of the handles is final. Returns if one already is."""
+        """Suspends until one of the handles has finished. Returns if one already has."""
         if self.finish(self._start_select(keys, 0, True, False)) is None:
-            self.channel.drain()  # the other waits may have been answered meanwhile, and must not go on
+            self.channel.drain()  # other waits may have been answered, but must not resume
             os._exit(0)
 
     def _remember(self, keys: list[Key], found: dict[str, Any]) -> tuple[int, dict[str, Any]]:
@@ -195,14 +205,17 @@ class Context:
             self.ask("cancel", {"handles": _handles(keys)})
 
     def require_own_step(self) -> None:
-        """Begins what only a call with a step of its own can do. If the process makes several calls, this one is made again, by such a step."""
+        """Raises NeedsOwnStep in a batch, so that the call is repeated in its own step."""
         if self.in_batch:
             raise NeedsOwnStep
 
     def suspend(self, execute_after: int | None, delay: int | None, stream_wait: dict[str, object] | None = None, replays: bool = False) -> NoReturn:
-        """execute_after: epoch milliseconds; delay: what that was made of, if it was, which no clock can bend; stream_wait: an item of a stream.
+        """Suspends the execution and exits the process.
 
-        replays: the next attempt replays what this one has observed.
+        execute_after: when to resume, in epoch milliseconds.
+        delay: the same as a duration, which is immune to clock skew.
+        stream_wait: a stream item to wait for.
+        replays: whether the next attempt replays this one's observations.
         """
         self.require_own_step()
         for stream in (sys.stdout, sys.stderr):
@@ -245,13 +258,15 @@ class Context:
             _output.mark(messages)
 
     def is_connected(self) -> bool:
-        """Whether the engine hears this process on its channel: not after its last word, and not if user code has forked it."""
+        """Reports whether the channel is usable: not after the final message, nor in a forked
+        child.
+        """
         return (not self.over or self.writing > 0) and self.channel.pid == os.getpid()
 
     def _shown(self, value: object) -> dict[str, object]:
         try:
             return self.serialize(value, shown=True)
-        except Exception:  # a log line must not end what it tells about
+        except Exception:  # logging must not fail the execution
             return self.serialize(repr(value))
 
     def serialize(self, value: object, source: str = "", keyed: bool = False, shown: bool = False, canonical: bool = False) -> dict[str, object]:
@@ -292,14 +307,14 @@ class Context:
         return self.finish(self.start(method, params))
 
     def start(self, method: str, params: dict[str, object]) -> int:
-        """Sends a request; finish gives its reply, or raises the refusal."""
+        """Sends a request. finish returns its reply or raises its error."""
         return (self.history or self.channel).request(method, {"execution_id": self.execution_id, **params})
 
     def finish(self, number: int) -> Any:
         try:
             return self.channel.wait(number)
         except RequestFailed as exc:
-            # A NotImplementedError is a RuntimeError, so both ways to catch a refusal work.
+            # NotImplementedError is a RuntimeError, so callers can catch either.
             kind = NotImplementedError if "not supported yet" in str(exc) else RuntimeError
             raise kind(str(exc)) from None
 

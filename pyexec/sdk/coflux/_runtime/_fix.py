@@ -1,4 +1,4 @@
-"""Runs a step that 'coflux fix' has fetched into a folder, with the values that it had. It needs no mesh."""
+"""Runs a step that 'coflux fix' has downloaded, with its recorded values and without a mesh."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _calls: dict[tuple[str, str], _Recorded] = {}
 
 
 class _FixDirectory:
-    """Answers from the folder what _carry and _local would ask a mesh."""
+    """Serves the requests of _client._values and _local from the directory instead of a mesh."""
 
     def __init__(self, own: str) -> None:
         self._own = own
@@ -51,7 +51,7 @@ class _FixDirectory:
         return _values._value(mesh, document["value"], document.get("exact"))
 
     def save_result(self, value: Any, problem: str) -> None:
-        """Notes for 'coflux fix --done' that the step has succeeded, with its result or why that cannot be used."""
+        """Records the successful result for 'coflux fix --done', or why it cannot be used."""
         mesh: Any = self
         encoded = ""
         try:
@@ -64,7 +64,8 @@ class _FixDirectory:
 
 
 def main(folder: str, debugger: bool) -> None:
-    """Runs the step and prints its result. With debugger, pdb opens where it fails. Otherwise the exception is left to whatever runs this."""
+    """Runs the step and prints its result. On failure it opens pdb if debugger is set, or raises.
+    """
     sys.dont_write_bytecode = True  # Python would not notice a change within the same second
     try:
         name, value = _run(folder)
@@ -85,7 +86,7 @@ def main(folder: str, debugger: bool) -> None:
 
 
 def _own_frames(frames: types.TracebackType | None) -> types.TracebackType | None:
-    """The traceback from the first frame on that is not of this package."""
+    """Returns the traceback without the leading frames of this package."""
     first = frames
     while first is not None and first.tb_frame.f_code.co_filename.startswith(ROOT):
         first = first.tb_next
@@ -156,7 +157,7 @@ def _call(target: _target.Target[..., Any], function: Any, arguments: list[Any])
 
 
 def recorded(target: _target.Target[..., Any], args: Any, kwargs: Any, awaited: bool) -> list[Any]:
-    """The result that a call had in the mesh, so that its effects do not happen twice. It is in a list, which is empty if there is none."""
+    """Returns [recorded result] or [], so that the call's side effects are not repeated."""
     known = _calls.get((target.module, target.name))
     found = known.take(target.parameters.pack(target.name, args, kwargs)) if known else []
     if known and not found:
@@ -177,7 +178,7 @@ class _Recorded:
         self.batches: list[dict[str, Any]] = []
 
     def take(self, arguments: list[Any]) -> list[Any]:
-        """The result of a call with these arguments, in a list that is empty if there is none."""
+        """Consumes a recorded call with these arguments, and returns [result] or []."""
         with self._lock:
             self._unpack_batches()
             for index, call in enumerate(self.calls):
@@ -200,7 +201,7 @@ class _Recorded:
 
 
 def _same(recorded: Any, given: Any) -> bool:
-    """Whether a value is the one that was recorded. Handles differ from run to run, so the results behind them count."""
+    """Compares a value with the recorded one. Handles are compared by their results."""
     if isinstance(recorded, _handles.Execution) and isinstance(given, _handles.Execution):
         return recorded.id in _local.context.results and _same(recorded.result(), given.result())
     if isinstance(recorded, (list, tuple)) and isinstance(given, (list, tuple)):
@@ -208,7 +209,8 @@ def _same(recorded: Any, given: Any) -> bool:
     if isinstance(recorded, dict) and isinstance(given, dict):
         return recorded.keys() == given.keys() and all(_same(value, given[key]) for key, value in recorded.items())
     try:
-        same = recorded.equals(given) if hasattr(recorded, "equals") else recorded == given  # tables and arrays compare their cells
+        # DataFrames and arrays compare elementwise.
+        same = recorded.equals(given) if hasattr(recorded, "equals") else recorded == given
         return bool(same.all() if hasattr(same, "all") else same)
     except Exception:
         return False

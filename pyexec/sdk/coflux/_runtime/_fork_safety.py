@@ -1,7 +1,8 @@
-"""Imports modules in a fork server, and says what of them would not be the same in processes that are forked from it.
+"""Imports modules in a fork server, and checks that the process is still safe to fork.
 
-Memory is copied. What a module makes beside it when it is imported would be shared by all executions: files are opened
-again for each; for anything else the module is unfit, and executions import it themselves.
+A fork copies memory, but all executions would share any other resource that an import creates.
+Files are reopened for each executor. For anything else, the module is not forkable, and each
+execution imports it itself.
 """
 
 from __future__ import annotations
@@ -24,14 +25,15 @@ _GPUS = ("/dev/nvidia", "/dev/kfd")
 
 
 class NotForkable(Exception):
-    """Why a process must not be forked: what its import does, in the words of a sentence after that."""
+    """The process must not be forked. The message completes the sentence "its import ..."."""
 
 
 class Files:
-    """Open files of the fork server that executors get too, each for itself: with a position of its own."""
+    """The fork server's open files. Each executor reopens them to get its own file offset."""
 
     def __init__(self) -> None:
-        self.kept: dict[int, tuple[int, bool] | None] = {}  # descriptor -> flags and inheritability; None = as it is
+        # Flags and inheritability by descriptor; None if it can be shared.
+        self.kept: dict[int, tuple[int, bool] | None] = {}
 
     def keep(self, fd: int) -> None:
         link = os.readlink(f"/proc/self/fd/{fd}")
@@ -92,7 +94,8 @@ def load(snapshot: str, names: list[str]) -> Files:
     _check_objects()
     _check_generators()
     for name in seeds.holding(snapshot):
-        if len(names) > 1:  # for some of the modules it may hold, for others not
+        if len(names) > 1:
+            # The seed may be meant for only some of the modules.
             raise NotForkable(
                 f"seeds the global generator of {name} ({seeds.places[name]}), which must not reach the tasks of other modules;"
                 " seed it in the functions that draw from it, and the modules can be forked"
@@ -101,15 +104,18 @@ def load(snapshot: str, names: list[str]) -> Files:
     return files
 
 
-_seeded: dict[str, Any] = {}  # the global generators that stay as the import has left them, by their modules
+_seeded: dict[str, Any] = {}  # the global RNGs that keep their state from the import, by module
 
 
 def _check_generators() -> None:
-    """Executions seed the global generators anew, but not those that the import has made. These may stay if they have a seed of their own: then an
-    execution that imported the module itself would find them in the same state."""
+    """Rejects unseeded RNG instances, from which all forks would draw the same numbers.
+
+    Global RNGs are reseeded in each executor. Explicitly seeded instances are fine, because a fresh
+    import would give them the same state.
+    """
     random, numpy = sys.modules.get("random"), sys.modules.get("numpy.random")
     kinds: tuple[type, ...] = ()
-    shared: list[object] = []  # these are seeded anew, or look at the process's id themselves
+    shared: list[object] = []  # these are reseeded, or detect forks themselves
     if random is not None:
         kinds += (random.Random,)
         shared.append(random._inst)  # type: ignore[attr-defined,unused-ignore]
@@ -135,7 +141,7 @@ def _check_generators() -> None:
 
 
 def _has_seed(generator: Any) -> bool:
-    """Whether somebody has given a generator of numpy its seed. Otherwise it has 128 bits from the system."""
+    """Reports whether a numpy generator was seeded explicitly, not with 128 bits of OS entropy."""
     bits = getattr(generator, "bit_generator", None) or getattr(generator, "_bit_generator", generator)
     sequence = getattr(bits, "_seed_seq", bits)
     if sequence is None:  # RandomState(42)
@@ -145,7 +151,7 @@ def _has_seed(generator: Any) -> bool:
 
 
 def check() -> None:
-    """Threads of Python's do not survive a fork; native pools with fork handlers (OpenBLAS, MKL) do."""
+    """Rejects Python threads and child processes. Native pools with fork handlers are fine."""
     import _thread
 
     if _thread._count() > 0:
@@ -180,7 +186,7 @@ def _descriptors() -> set[int]:
             os.fstat(int(name))
             found.add(int(name))
         except OSError:
-            pass  # it was that of the listing
+            pass  # the descriptor of listdir itself
     return found
 
 
@@ -202,10 +208,10 @@ def _named(link: str) -> str:
 
 
 def disable_threading_hook() -> Callable[[], None]:
-    """Makes the handler of forks of Python's threading do nothing until what is returned is called, in the new process.
+    """Disables threading's after-fork hook, and returns a function that restores it in the child.
 
-    It makes locks anew and forgets the threads that are gone. Where there is one thread, none of it is needed, and
-    what it touches is an eighth of what an executor copies.
+    The hook recreates locks and forgets dead threads. With a single thread it is unnecessary, and
+    it accounts for an eighth of the pages that an executor copies.
     """
     threading = sys.modules.get("threading")
     handler = getattr(threading, "_after_fork", None)
@@ -229,12 +235,12 @@ def _nothing() -> None:
 
 
 def seeded() -> list[str]:
-    """The modules of the generators that have a seed which holds for each execution."""
+    """Returns the modules whose global RNG has a seed that applies to each execution."""
     return list(_seeded)
 
 
 def reseed() -> None:
-    """Python seeds its own generator anew in each fork, numpy does not."""
+    """Reseeds numpy, which unlike random does not reseed on fork, and restores a seeded random."""
     numpy = sys.modules.get("numpy.random")
     if numpy is not None and "numpy.random" not in _seeded:
         numpy.seed()

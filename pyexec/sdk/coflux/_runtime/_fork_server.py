@@ -1,12 +1,14 @@
-"""python -m coflux fork: the fork server, a process that makes executors out of itself.
+"""python -m coflux fork: the fork server, which creates executors by forking itself.
 
-A request is one packet on the control socket: the number of the executor, and its descriptors 0 to 4. The supervisor is the parent of all
-executors, so it reaps and kills forked ones like the others. Executors are forked as its children where that is possible
-(_clone). Elsewhere a process in between forks them, one for all requests that wait. It ends at once, so that the supervisor, the
-next subreaper, becomes the parent. Only then is the pid sent. An executor says that it is ready and waits for its job, which
-the node gives it when the supervisor knows it. If the supervisor gives it up, the node closes its input, and it ends.
+A request is one packet on the control socket, with the executor's number and its descriptors 0 to
+4. The supervisor must be the parent of all executors, so that it can reap and kill them. Where
+possible, they are forked directly as its children (_clone.py). Otherwise an intermediate process
+forks all pending executors and exits, and the supervisor adopts them as the nearest subreaper. Only
+then is the pid sent. An executor reports that it is ready and waits for its job, which the node
+sends once the supervisor knows the executor. If the supervisor abandons it, the node closes its
+input, and it exits.
 
-With a snapshot and names of modules it imports these first: its executors find them imported.
+Given a snapshot and module names, the server imports those first, and executors inherit them.
 """
 
 from __future__ import annotations
@@ -26,10 +28,10 @@ if TYPE_CHECKING:
     from typing import Any
 
 _CONTROL = 5
-_OWN = 5  # an executor has the descriptors below it
+_OWN = 5  # the number of descriptors of an executor
 _RLIMIT_LOCKS = 10
 _RESTRICT_SELF = 446  # landlock_restrict_self
-_PROTOCOL = 3  # and those from here on are its channel's, which sub-processes do not get
+_PROTOCOL = 3  # the first channel descriptor; subprocesses do not inherit these
 _PR_SET_PDEATHSIG = 1
 _SIGKILL = 9
 _MSG_DONTWAIT = 0x40
@@ -48,7 +50,7 @@ def main(snapshot: str = "", names: list[str] | None = None) -> int:
     if server.serve():
         code = _execute.main(server.channel)
         flush_real_streams()
-        os._exit(code)  # without what the modules want done at exit: it has executed nothing
+        os._exit(code)  # skip the modules' exit handlers: nothing was executed
     os._exit(0)
 
 
@@ -65,7 +67,7 @@ def _send(control: socket, message: dict[str, object]) -> None:
 
 
 def _refuse(why: str) -> None:
-    """Ends without waiting for threads; what the module wants cleared away is removed before, because the supervisor kills then."""
+    """Reports why the server cannot fork, and exits. Exit handlers run first, before the kill."""
     import atexit
 
     atexit._run_exitfuncs()
@@ -85,18 +87,19 @@ class _Server:
         self._ancillary_size = _socket.CMSG_SPACE(8 * 4)
         libc = ctypes.CDLL(None)
         self._prctl, self._syscall = libc.prctl, libc.syscall
-        self._prctl(_PR_SET_PDEATHSIG, _SIGKILL, 0, 0, 0)  # as it is; the first call costs more
+        self._prctl(_PR_SET_PDEATHSIG, _SIGKILL, 0, 0, 0)  # already set; this warms up the call
         os.set_inheritable(_CONTROL, False)
-        self.channel = Channel.from_environment()  # of the executors: their descriptors take the place of these
+        self.channel = Channel.from_environment()  # executors replace its descriptors with theirs
         _fork_safety.check()
         own = _clone.libraries()
-        self._sibling = _clone.sibling(_warmup.RUNS)  # before the modules, whose handlers of forks are not rehearsed
+        # Before the import, so that the modules' fork handlers do not run in the warmup.
+        self._sibling = _clone.sibling(_warmup.RUNS)
         self._files = _fork_safety.Files()
         if snapshot:
             self._files = _fork_safety.load(snapshot, names)
         if not _clone.libraries() <= own or _clone.threads() > 1:
             self._sibling = None
-        # Executors look into the user's directories as they are when they look.
+        # Executors must see the current contents of the user's directories.
         for path in os.environ.get("PYTHONPATH", "").split(os.pathsep):
             sys.path_importer_cache.pop(path, None)
         self._control = _control()
@@ -109,12 +112,13 @@ class _Server:
         gc.collect()
         self._restore_threading_hook = _fork_safety.disable_threading_hook()
         gc.freeze()  # a collection in an executor would copy every page otherwise
-        self._confinements: dict[int, dict[str, Any]] = {}  # by number, of the requests that are served
+        self._confinements: dict[int, dict[str, Any]] = {}  # by executor number
         self._highest = max(int(name) for name in os.listdir("/proc/self/fd"))
         _send(self._control, {"ready": True})
 
     def serve(self) -> bool:
-        """True in an executor, False at the end of the fork server."""
+        """Serves requests. Returns True in a new executor, and False when the server should exit.
+        """
         while True:
             requests = self._requests()
             if not requests:
@@ -126,7 +130,7 @@ class _Server:
                 _send(self._control, {"id": number, "pid": pids.get(number, 0)})
 
     def _requests(self) -> dict[int, list[int]]:
-        """The descriptors by number: of the next request, and of those that wait behind it. Empty at the end."""
+        """Returns the descriptors of the pending requests by number, or {} at EOF."""
         from coflux import _json
 
         requests: dict[int, list[int]] = {}
@@ -137,17 +141,17 @@ class _Server:
             except BlockingIOError:
                 break
             if not data:
-                return {}  # what it still holds ends with it
+                return {}  # exiting closes the received descriptors
             request = _json.loads(data)
             requests[request["id"]] = _descriptors(ancillary)
             if "mark" in request:
-                import resource  # noqa: F401  # here, and not in each executor
+                import resource  # noqa: F401  # once here instead of in each executor
 
                 self._confinements[request["id"]] = request
         return requests
 
     def _fork(self, requests: dict[int, list[int]]) -> dict[int, int] | None:
-        """The pids of new executors by their numbers, None in an executor."""
+        """Returns the pids of the new executors by number, or None in an executor."""
         pids = self._fork_via_intermediate(requests) if self._sibling is None else self._fork_siblings(self._sibling, requests)
         if pids is not None:
             for fds in requests.values():
@@ -168,17 +172,19 @@ class _Server:
                 except BaseException:
                     os._exit(1)
             if executor < 0:
-                break  # as below
+                break  # see _fork_via_intermediate
             pids[number] = executor
         return pids
 
     def _fork_via_intermediate(self, requests: dict[int, list[int]]) -> dict[int, int] | None:
-        """The pids of new executors by their numbers, None in an executor."""
+        """Like _fork, through an intermediate process."""
         intermediate = -1
         try:
             intermediate = os.fork()
         except OSError:
-            pass  # the limit of processes, or no memory: the node starts an executor instead, and says why that fails
+            # Out of processes or memory. The node spawns an executor instead, and reports the
+            # error.
+            pass
         if intermediate == 0:
             try:
                 intermediate = os.getpid()
@@ -192,18 +198,21 @@ class _Server:
         if intermediate < 0:
             return {}
         status = os.waitpid(intermediate, 0)[1]
-        if os.WIFSIGNALED(status):  # it did not tell of all that it forked
+        if os.WIFSIGNALED(status):  # it may not have reported all its children
             raise SystemExit(f"a process that it forked was killed by signal {os.WTERMSIG(status)}")
         pids = {}
         try:
             while record := os.read(self._pid_pipe[0], _RECORD):
                 pids[int.from_bytes(record[:8], "little")] = int.from_bytes(record[8:], "little")
         except BlockingIOError:
-            pass  # that were all
+            pass  # all records are read
         return pids
 
     def _fork_each(self, requests: dict[int, list[int]]) -> int | None:
-        """Forks the executors; their numbers in them, None in the process in between."""
+        """Forks the executors.
+
+        Returns its number in an executor, and None in the intermediate process.
+        """
         for number, fds in requests.items():
             if len(fds) < _OWN:
                 continue
@@ -233,13 +242,15 @@ class _Server:
         _fork_safety.reseed()
         while intermediate and os.getppid() == intermediate:
             time.sleep(0.0002)
-        # Only now, because it is also sent when a process gets a new parent.
+        # Not earlier, because the signal would be sent when the intermediate process exits.
         if self._prctl(_PR_SET_PDEATHSIG, _SIGKILL, 0, 0, 0) != 0 or os.getppid() != self._supervisor_pid:
             os._exit(1)
 
 
     def _confine(self, request: dict[str, Any], ruleset: list[int]) -> None:
-        """Does what the supervisor cannot do, because the executor runs as another user."""
+        """Applies limits and Landlock rules, which the supervisor cannot do for another user's
+        process.
+        """
         import resource
 
         from coflux import _limits
@@ -248,7 +259,7 @@ class _Server:
         _limits.apply(request["limits"])
         for fd in ruleset:
             if self._syscall(_RESTRICT_SELF, fd, 0) != 0:
-                raise OSError("the executor cannot be set apart")
+                raise OSError("the executor cannot be confined")
 
 
 def _descriptors(ancillary: list[tuple[int, int, bytes]]) -> list[int]:

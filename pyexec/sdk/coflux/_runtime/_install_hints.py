@@ -1,11 +1,11 @@
-"""Says how to get a package that the interpreter does not have."""
+"""Hints on how to install a missing package."""
 
 from __future__ import annotations
 
 import os
 import sys
 
-# Packages whose modules have other names.
+# Distribution names that differ from the module name.
 _NAMES = {
     "bs4": "beautifulsoup4", "cv2": "opencv-python", "dateutil": "python-dateutil", "dotenv": "python-dotenv", "PIL": "pillow",
     "serial": "pyserial", "skimage": "scikit-image", "sklearn": "scikit-learn", "yaml": "pyyaml",
@@ -13,7 +13,7 @@ _NAMES = {
 
 
 def hint(exc: ModuleNotFoundError) -> str:
-    """What to do if the missing module belongs to a package; "" if it is part of one that is there."""
+    """Returns how to install the missing module, or "" for a submodule of an installed package."""
     if not exc.name or "." in exc.name:
         return ""
     package = _NAMES.get(exc.name, exc.name)

@@ -1,4 +1,4 @@
-"""What modules find of their process when they are imported, as if each were a script: sys.argv, and a working directory that they may change."""
+"""Imports user modules as if they were scripts: they get a sys.argv, and may change directory."""
 
 from __future__ import annotations
 
@@ -13,13 +13,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-_arguments: list[str] = []  # sys.argv as it was given to the last module
-_directory = ""  # see directory
-_seconds = 0.0  # see seconds
+_arguments: list[str] = []  # the sys.argv given to the last module
+_directory = ""  # see directory()
+_seconds = 0.0  # see seconds()
 
 
 def load(name: str) -> None:
-    """Imports a module. What it changes in sys.argv, and the directory into which it changes, hold for its functions."""
+    """Imports a module. Its changes to sys.argv and the working directory apply to its functions.
+    """
     global _directory
     if sys.argv == _arguments or not _arguments:
         sys.argv[:] = _arguments[:] = [_file(name)]
@@ -43,7 +44,7 @@ def load(name: str) -> None:
 
 
 def load_here(name: str) -> None:
-    """Imports a module, if the process was not forked from one that has imported it."""
+    """Imports a module unless the fork server already has, and measures the time."""
     global _seconds
     known, began = name in sys.modules, time.monotonic()
     load(name)
@@ -52,12 +53,12 @@ def load_here(name: str) -> None:
 
 
 def seconds() -> float:
-    """How long this process has taken to import the module of its execution; 0 if another one has done it."""
+    """Returns how long this process took to import the module; 0 if the fork server did it."""
     return _seconds
 
 
 def directory() -> str:
-    """The working directory that an import has chosen, "" if it has chosen none."""
+    """Returns the working directory that an import has changed to, or ""."""
     return _directory
 
 

@@ -1,4 +1,4 @@
-"""Notes at which paths an execution finds nothing although its author expects something: exists, glob and os.walk say so without an error."""
+"""Records failed path lookups, which exists, glob and os.walk report without an error."""
 
 from __future__ import annotations
 
@@ -13,18 +13,18 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
-MAX_PATHS = 1000  # paths
+MAX_PATHS = 1000
 
-listdir = os.listdir  # for this package, whose own looks do not count
+listdir = os.listdir  # unwrapped, for this package's own lookups
 _directory = ""  # the working directory of the execution; "" between executions
-_missed: dict[str, bool] = {}  # in the order in which they were asked for, and whether for their files
+_missed: dict[str, bool] = {}  # in lookup order; True for a directory listing
 
-# Functions of pathlib and os that ask whether a folder exists before they list it.
+# Functions of pathlib and os that check whether a directory exists before listing it.
 _LISTING = ("glob", "rglob", "select_from", "_select_from", "walk", "_walk")
 
 
 def install() -> None:
-    """Has to come before other modules take these functions out of os, as some of Python's own do."""
+    """Wraps the os functions. It must run before other modules import them by name."""
     if hasattr(os.stat, "__wrapped__"):
         return
     for name in ("stat", "lstat", "access", "listdir", "scandir"):
@@ -38,16 +38,17 @@ def install() -> None:
 
 
 def begin() -> None:
-    """Begins with an execution, whose working directory is the present one."""
+    """Starts recording for an execution in the current directory."""
     global _directory
     _directory = os.getcwd()
     _missed.clear()
 
 
 def end() -> dict[str, bool]:
-    """The paths where the execution has found nothing and nothing is now, and whether it has asked for the files in them.
+    """Stops recording, and returns the paths that are still missing, with True for listings.
 
-    These are relative paths, with "." for an empty working directory, and paths in the deployment or among the files of other executions.
+    These are relative paths ("." for an empty working directory), and absolute paths in the
+    deployment or in the directories of other executions.
     """
     global _directory
     directory, _directory = _directory, ""
@@ -60,10 +61,11 @@ def end() -> dict[str, bool]:
 
 
 class _Recorder:
-    """Stands for one of Python's functions. A function written in Python would become a method where a class has it as an attribute."""
+    """Wraps a built-in function. Unlike a Python function, it does not bind as a method."""
 
     def __init__(self, function: Callable[..., Any], module: str, lists: bool = False) -> None:
-        self.__wrapped__, self._lists = function, lists  # inspect looks there for the signature
+        # inspect reads the signature from __wrapped__.
+        self.__wrapped__, self._lists = function, lists
         self.__name__ = self.__qualname__ = function.__name__
         self.__module__, self.__doc__ = module, function.__doc__
 
@@ -116,7 +118,7 @@ def _is_listed() -> bool:
 
 
 def is_of_other_execution(path: str) -> bool:
-    """Whether the path lies among the files of another execution: in its working directory, or with its temporary files."""
+    """Reports whether the path is in another execution's working or temporary directory."""
     if any(own and path.startswith(own + os.sep) for own in (_directory, os.environ.get("TMPDIR"))):
         return False
     parts = path.split(os.sep)

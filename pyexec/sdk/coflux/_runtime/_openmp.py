@@ -1,7 +1,7 @@
-"""Threads of GNU's OpenMP library, without which it waits for ever in a process that was forked.
+"""Stops the threads of GNU OpenMP before a fork, because the child would wait for them forever.
 
-LightGBM, XGBoost, scikit-learn and PyTorch compute with them, and each may bring a copy of the library. Other native libraries that
-keep threads, such as OpenBLAS, MKL and LLVM's OpenMP, prepare themselves for forks.
+LightGBM, XGBoost, scikit-learn and PyTorch use it, and each may bundle its own copy. Other native
+thread pools, such as OpenBLAS, MKL and LLVM's OpenMP, handle forks themselves.
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ if TYPE_CHECKING:
     from typing import Any
 
 _HARD = 2  # omp_pause_hard
-_STACK = 4096  # a thread that waits for work has called few functions
+_STACK = 4096  # an idle thread has a shallow stack
 
 
 def end_threads() -> bool:
-    """Ends the threads, which the library starts again when it needs them. False if some remain."""
+    """Stops the threads, which the library restarts on demand. Returns False if some remain."""
     copies = _copies()
     return all([_pause(path) or not _has_threads(ranges) for path, ranges in copies.items()])
 
 
 def _copies() -> dict[str, list[range]]:
-    """The code of each copy of the library that is loaded, by its file."""
+    """Returns the code address ranges of each loaded copy of the library, by file."""
     found: dict[str, list[range]] = {}
     with open("/proc/self/maps", "rb") as file:
         for line in file:
@@ -38,7 +38,7 @@ def _copies() -> dict[str, list[range]]:
 
 
 def _pause(path: str) -> bool:
-    """Does what OpenMP 5 has a function for, and keeps the number of threads that the code has chosen."""
+    """Calls omp_pause_resource_all (OpenMP 5), preserving the configured thread count."""
     import ctypes
 
     try:
@@ -53,20 +53,20 @@ def _pause(path: str) -> bool:
 
 
 def _has_threads(code: list[range]) -> bool:
-    """Whether a thread waits in this code: its stack leads back there."""
+    """Reports whether any thread's stack points into this code."""
     try:
         with open("/proc/self/mem", "rb", buffering=0) as memory:
             for thread in os.listdir("/proc/self/task"):
                 if int(thread) != os.getpid() and _leads_to(code, thread, memory):
                     return True
     except (OSError, ValueError):
-        return True  # it cannot be known
+        return True  # unknown, so assume the worst
     return False
 
 
 def _leads_to(code: list[range], thread: str, memory: Any) -> bool:
     with open(f"/proc/self/task/{thread}/syscall") as file:
-        *_, stack, place = file.read().split()  # only "running" if it does not wait, which raises
+        *_, stack, place = file.read().split()  # a running thread has only "running", which raises
     memory.seek(int(stack, 16))
     words = memoryview(memory.read(_STACK) + int(place, 16).to_bytes(8, sys.byteorder)).cast("Q")
     return any(word in part for word in words for part in code)

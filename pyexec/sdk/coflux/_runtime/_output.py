@@ -1,9 +1,9 @@
-"""sys.stdout and sys.stderr of an execution: complete lines become messages, in order with everything else it says.
+"""Captures sys.stdout and sys.stderr: complete lines become log messages, in order with requests.
 
-Python's logging writes there, too, from INFO on unless the user's code sets a level.
+Python's logging also writes here, from level INFO unless user code sets another.
 
-What does not go through these objects (sub-processes, C code, writes to the descriptors) is captured by the engine at
-descriptors 1 and 2. The messages of forked processes, and those after the result, take that way too.
+The engine captures all other output (subprocesses, C code, raw writes) at descriptors 1 and 2.
+Messages of forked children, and those after the result, take that path too.
 """
 
 from __future__ import annotations
@@ -25,25 +25,29 @@ if TYPE_CHECKING:
 
     from coflux._context import Context
 
-# A line without end is cut here.
+# Longer lines are split.
 LINE_LIMIT = 65536
 
-# What begins a message in the captured output, how long one may be there, and the length of the pieces that longer texts are cut into.
+# The prefix of a message in the captured output, its max length, and the chunk size of longer ones.
 MARK = b"\x1ecoflux "
 MARKED_LIMIT, PIECE = 60000, 8192
 
-# A progress bar overwrites its line several times a second. Its state becomes a line of the log this often, in seconds, and at the end.
+# A progress bar redraws several times a second. It is logged at this interval, and at the end.
 PROGRESS_INTERVAL = 10.0
 
 # How a traceback names a file of this package.
 _OWN = f'  File "{ROOT}'
 
 _outputs: list["Output"] = []
-_fork_hook_installed = False  # forked processes do
+_fork_hook_installed = False
 
 
 def install(context: Context | None) -> None:
-    """Puts the objects into sys; None in a fork server, whose executors give them their context: modules may have kept them."""
+    """Replaces sys.stdout and sys.stderr, or rebinds them to a new context.
+
+    context is None in a fork server. Its executors reuse the objects, because modules may hold
+    references to them.
+    """
     global _fork_hook_installed
     if context is not None and not _fork_hook_installed:
         _fork_hook_installed = True
@@ -60,26 +64,29 @@ def install(context: Context | None) -> None:
 
 
 def _log_from_info(_: str, logging: Any) -> None:
-    """Python itself drops what is below WARNING. This comes before the user's code, so a level that it sets holds."""
+    """Lowers the default level from WARNING to INFO. It runs before user code, which can override
+    it.
+    """
     if logging.root.level == logging.WARNING:
         logging.root.setLevel(logging.INFO)
-    logging.lastResort.setLevel(logging.INFO)  # writes where there is no handler
+    logging.lastResort.setLevel(logging.INFO)  # used if there is no handler
 
 
 def finish() -> None:
-    """Sends unfinished lines, those of progress bars too."""
+    """Sends unfinished lines, including progress bars."""
     for output in _outputs:
         output._send_rest(final=True)
 
 
 def _reset_after_fork() -> None:
-    # The process that user code forked must not repeat the parent's unfinished line, nor wait for a lock that a thread of the parent held.
+    # A forked child must not repeat the parent's unfinished line or inherit a held lock.
     for output in _outputs:
         output._lock, output._rest, output._open = RLock(), "", False
 
 
 def mark(messages: list[dict[str, Any]]) -> None:
-    """Passes log messages on in the captured output, all in one write, so that those of several processes stay whole."""
+    """Writes log messages to the captured output in one write, so that processes do not interleave.
+    """
     lines = []
     for message in messages:
         message["process"] = os.getpid()
@@ -108,7 +115,8 @@ class Output(io.TextIOBase):
         self._lock = RLock()
         self._rest = ""
         self._open = False  # the last message ended within a line
-        self._progress_sent: float | None = None  # when the state of a progress bar was last sent, or the first one was seen
+        # When the progress bar was last logged or first seen.
+        self._progress_sent: float | None = None
         self.name = name
         self._pipe: int | None = None
         self._enter(context)
@@ -140,7 +148,7 @@ class Output(io.TextIOBase):
         line_buffering: bool | None = None,
         write_through: bool | None = None,
     ) -> None:
-        """Changes nothing: every text can be logged, and complete lines are sent at once."""
+        """Only flushes: the stream is always UTF-8 and line-buffered."""
         self.flush()
 
     def fileno(self) -> int:
@@ -170,7 +178,7 @@ class Output(io.TextIOBase):
             level, values = self._logged(record, text)
         with self._lock:
             if record is not None and "\r" in self._rest:
-                self._send_rest(final=True)  # a terminal would show the record behind the progress bar, in its line
+                self._send_rest(final=True)  # or the record would be appended to the progress bar
             lines = (self._rest + text).split("\n")
             self._rest = _latest(lines.pop())
             if lines:
@@ -193,22 +201,25 @@ class Output(io.TextIOBase):
         return self._context is not None and self._context.is_connected()
 
     def _captured(self) -> bool:
-        """Whether the engine reads the descriptor: a forked process may have put a file there."""
+        """Reports whether the descriptor is still the engine's pipe: a child may have redirected
+        it.
+        """
         try:
             return os.fstat(self._real.fileno()).st_ino == self._pipe
         except (OSError, ValueError):
             return False
 
     def _logged(self, record: object, text: str) -> tuple[int, dict[str, object]]:
-        """The level and the logger's name of a record that a handler of Python's logging writes.
+        """Returns the level and logger name of a record that a logging handler is writing.
 
-        The handler, its format and the configuration are the user's; the record is seen in the handler's frame.
+        The user's logging configuration is untouched: the record is read from the handler's frame.
         """
         number, name = getattr(record, "levelno", None), getattr(record, "name", None)
         if not isinstance(number, int) or not isinstance(name, str):
             return self._level, {}
         level = 5 if number >= 40 else 4 if number >= 30 else 2 if number >= 20 else 0
-        redundant = name == "root" or name in text or "{logger}" in text  # the last would be taken for a placeholder
+        # "{logger}" would be taken for a placeholder.
+        redundant = name == "root" or name in text or "{logger}" in text
         return level, {} if redundant else {"logger": name}
 
     def _send_rest(self, final: bool = False) -> None:
@@ -227,14 +238,15 @@ class Output(io.TextIOBase):
             self._emit([rest], self._level, {}, ends=final)
 
     def _emit(self, lines: list[str], level: int, values: dict[str, object], ends: bool = True) -> None:
-        """Sends lines; the engine waits a moment for the rest of the last one if that does not end here."""
+        """Sends lines. Unless ends is set, the engine briefly waits for the rest of the last one.
+        """
         context = self._context
-        assert context is not None  # the callers have looked
+        assert context is not None  # checked by the callers
         messages = []
         for line in lines:
             if "\r" in line:
                 line = _latest(line).strip("\r")
-                if line.isspace():  # a progress bar that was wiped away
+                if line.isspace():  # an erased progress bar
                     continue
             for start in range(0, len(line) or self._open, LINE_LIMIT):
                 messages.append(context.message(level, line[start : start + LINE_LIMIT], values))
@@ -247,7 +259,7 @@ class Output(io.TextIOBase):
 
 
 def _without_own_frames(text: str) -> str:
-    """A traceback as the user's code sees it, as in the errors of executions."""
+    """Removes this package's frames from a formatted traceback."""
     kept = []
     own = False
     for line in text.split("\n"):
@@ -258,5 +270,5 @@ def _without_own_frames(text: str) -> str:
 
 
 def _latest(line: str) -> str:
-    """The line without what was overwritten after a carriage return."""
+    """Returns the line without what was overwritten after a carriage return."""
     return line[max(line.rstrip("\r").rfind("\r"), 0) :]

@@ -1,7 +1,8 @@
-"""One look of a function with @trigger.
+"""Runs one poll of a @trigger function.
 
-The function runs as it would outside of a run. Then the node gets the argument of each run as a call of the workflow, and the new state as a
-checkpoint. It lets all of that count together, and only if the look ends well.
+The function runs as it would outside of a run. Each event is then sent to the node as a call of the
+workflow, and the new state as a checkpoint. The node commits them atomically, and only if the poll
+succeeds.
 """
 
 from __future__ import annotations
@@ -22,10 +23,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-# How many things a function may return.
+# The max number of events that one poll may return.
 MAX_EVENTS = 100_000
 
-# How many are on their way to the node at once.
+# The max number of unanswered submissions.
 MAX_IN_FLIGHT = 100
 
 
@@ -52,11 +53,11 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
     if _differs(state, before):
         context.notify("checkpoint_update", {"set": {name: context.serialize(state, f"{source.__name__}() has put into its state")}})
     elif events:
-        context.log(4, f"{source.__name__}() has left its state as it was, so its next look may find the same things again", {})
+        context.log(4, f"{source.__name__}() has left its state as it was, so its next poll may find the same events again", {})
 
 
 def _seen(before: dict[str, int], present: Iterable[str], remember: int) -> dict[str, int]:
-    """The digests of the things that are not new: each with 0, or with the time since when it is gone."""
+    """Returns the digests of known events, each with 0 or the time at which it disappeared."""
     now = time.time_ns() // 10**6
     gone = {digest: since or now for digest, since in before.items() if now - (since or now) < remember}
     latest = sorted(gone, key=gone.__getitem__)[-MAX_EVENTS:] if remember else []
@@ -72,10 +73,10 @@ def _call_trigger(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]
     if found is None:
         return []
     if not isinstance(found, (Sequence, Set, Iterator, KeysView, ValuesView)) or isinstance(found, (str, bytes, bytearray)):
-        raise TypeError(f"{source.__name__}() has to return a list of things, not {type(found).__name__}: write [thing] for one")
+        raise TypeError(f"{source.__name__}() has to return a list of events, not {type(found).__name__}: write [event] for one")
     events = list(islice(found, MAX_EVENTS + 1))
     if len(events) > MAX_EVENTS:
-        raise ValueError(f"{source.__name__}() has returned more than {MAX_EVENTS:,} things: return the first ones, and note in its state where to go on")
+        raise ValueError(f"{source.__name__}() has returned more than {MAX_EVENTS:,} events: return the first ones, and record in its state where to continue")
     return events
 
 
@@ -87,7 +88,8 @@ def _batches(events: list[Any], batch: int) -> Iterable[Any]:
     if not batch or not events:
         return events
     size = len(events) if batch == _triggers.ALL else batch
-    skipped = [event for event in events if isinstance(event, Skipped)]  # each fails a run of its own
+    # Each fails a run of its own.
+    skipped = [event for event in events if isinstance(event, Skipped)]
     events = [event for event in events if not isinstance(event, Skipped)]
     return [*(events[start : start + size] for start in range(0, len(events), size)), *skipped]
 
@@ -95,12 +97,12 @@ def _batches(events: list[Any], batch: int) -> Iterable[Any]:
 def _differs(state: object, before: object) -> bool:
     try:
         return bool(state != before)
-    except Exception:  # arrays do not say
+    except Exception:  # arrays have no truth value
         return True
 
 
 def _digest(source: _triggers.Trigger, event: object) -> str:
-    """Equal for equal things, in every process. What Python pickles is not."""
+    """Returns a digest that, unlike a pickle, is the same for equal events in every process."""
 
     def plain(value: Any) -> Any:
         if type(value).__module__.split(".")[0] in ("datetime", "decimal", "uuid", "pathlib") or isinstance(value, bytes):
@@ -109,7 +111,7 @@ def _digest(source: _triggers.Trigger, event: object) -> str:
             return sorted(_digest(source, item) for item in value)
         if hasattr(value, "__dataclass_fields__") or hasattr(value, "model_dump"):
             return {name: getattr(value, name) for name in getattr(value, "__dataclass_fields__", None) or type(value).model_fields}
-        raise TypeError(f"things of the type {type(value).__name__} cannot be compared with those of the look before")
+        raise TypeError(f"events of the type {type(value).__name__} cannot be compared with those of the previous poll")
 
     try:
         text = json.dumps(event, sort_keys=True, default=plain)

@@ -1,4 +1,4 @@
-"""Imports what executions need beyond the least, in the process from which they are forked: each would import it for itself otherwise."""
+"""Preloads optional modules in the fork server, so that executors need not import them."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def load() -> None:
 
 def _modules() -> None:
     import ast  # noqa: F401  # for tracebacks
-    import importlib.util  # noqa: F401  # for the lines of a traceback, as is tokenize
+    import importlib.util  # noqa: F401  # for source lines in tracebacks, like tokenize
     import tokenize  # noqa: F401
 
     from coflux import _failures, _streams  # noqa: F401
@@ -35,7 +35,9 @@ def _modules() -> None:
 
 
 def import_isolated(imports: Callable[[], T]) -> T:
-    """Modules of the user that have the name of one of Python's are not taken for it, and take its place when the user imports them."""
+    """Runs imports so that user modules and standard modules of the same name do not shadow each
+    other.
+    """
     own = [os.path.realpath(path) for path in os.environ.get("PYTHONPATH", "").split(os.pathsep) if path]
     before, paths = set(sys.modules), sys.path[:]
     sys.path[:] = [path for path in paths if os.path.realpath(path) not in own]

@@ -1,8 +1,8 @@
-"""A process that runs the calls of one task, one after another: @task(reuse_process=True).
+"""Process reuse: consecutive calls of one task in one process, with @task(reuse_process=True).
 
-What the modules keep is there in the next call, as are threads of native libraries. Each call has its own working directory, and finds
-the environment, the handlers of signals, the context variables and sys.stdout as the first one did. Nothing of a call may go on in the next one: if
-threads, processes or requests are left, the process ends as others do.
+Module state and native threads persist between calls. Each call has its own working directory, and
+starts with the original environment, signal handlers, context variables and sys.stdout. If a call
+leaves threads, processes or requests behind, the process exits.
 """
 
 from __future__ import annotations
@@ -25,47 +25,49 @@ if TYPE_CHECKING:
 
     from coflux._context import Context
 
-# By how much a process may grow after its first call, in any case: it ends when it has doubled its size and grown by more than that.
+# A process is retired when it has both doubled in size and grown by this much since its first call.
 MAX_GROWTH = 256 << 20
 
-# How many temporary files the calls of a process may leave, and how many bytes these may have: they are removed when the process ends.
+# A process is retired when it has left more temporary files than this. They are removed on exit.
 MAX_TEMP_FILES, MAX_TEMP_BYTES = 200, 256 << 20
 
-# After how many calls its size is looked at again, which costs as much as a small call.
+# Calls between memory checks. A check costs as much as a small call.
 MEMORY_CHECK_EVERY = 16
 
-# For how many seconds threads that are about to end are waited for.
+# Seconds to wait for threads that are about to exit.
 THREAD_EXIT_TIMEOUT = 0.01
 
-# The global generators of random numbers, with what reads and sets their state.
+# The global RNGs, with their state getter and setter.
 _GENERATORS = {"random": ("getstate", "setstate"), "numpy.random": ("get_state", "set_state")}
 
 _SIGNALS = [number for number in range(1, 32) if number not in (signal.SIGKILL, signal.SIGSTOP)]
 
-# The function in C: that of signal makes an enum of each answer.
+# The C function: the wrapper in signal converts each result to an enum.
 _handler: Callable[[int], Any] = getattr(signal, "_signal").getsignal
 
 
 class Process:
     def __init__(self, home: str, temporary: str | None, verbose: bool) -> None:
-        self.home = home  # where its modules were imported
-        self._verbose = verbose  # the log says why it ends
-        self._threads = _thread._count()  # that the modules have started
-        self._temporary = temporary  # the directory for its temporary files
-        self._changed = 0  # when that had last changed when it was looked at
+        self.home = home  # the working directory at import time
+        self._verbose = verbose  # log why the process is not reused
+        self._threads = _thread._count()  # started by imports
+        self._temporary = temporary
+        self._changed = 0  # its mtime at the last check
         self._environment = dict(_variables())
         self._streams = sys.stdout, sys.stderr
         self._handlers = [_handler(number) for number in _SIGNALS]
         self._seeded = {name: getattr(sys.modules[name], _GENERATORS[name][0])() for name in _fork_safety.seeded()}
         self._waited_for = _waited_for()
         self._calls = 0
-        self._max_rss = 0  # bytes of memory that it may have used when a call ends
+        self._max_rss = 0  # the memory limit for reuse, in bytes
 
     def run(self, call: Callable[..., Any], *args: Any) -> Any:
         return copy_context().run(call, *args)
 
     def reuse_reply(self, context: Context) -> dict[str, object]:
-        """What the last message of a call says if another one may follow. Otherwise the log says why not."""
+        """Returns the result fields that offer the process for reuse, or logs why not and returns
+        {}.
+        """
         if context.has_failed:
             return {}
         reason = self._blocker(context)
@@ -74,7 +76,8 @@ class Process:
                 context.log(2, f"the next call begins in a new process, because {reason}", {})
             return {}
         waited_for, self._waited_for = self._waited_for, _waited_for()
-        return {"again": True, "started": waited_for != self._waited_for}  # what ended may have left processes of its own
+        # Exited children may have left orphans.
+        return {"again": True, "started": waited_for != self._waited_for}
 
     def _blocker(self, context: Context) -> str:
         end = time.monotonic() + THREAD_EXIT_TIMEOUT
@@ -113,7 +116,7 @@ class Process:
             return True
 
     def restore(self) -> None:
-        """Puts back what the next call must not find changed."""
+        """Restores the process state for the next call."""
         signal.setitimer(signal.ITIMER_REAL, 0)
         for number, handler in zip(_SIGNALS, self._handlers):
             if handler is not None and _handler(number) is not handler:
@@ -129,16 +132,18 @@ class Process:
             if generator in self._seeded:
                 getattr(module, put)(self._seeded[generator])
             elif module is not None:
-                seed = os.urandom(16)  # seed() without an argument takes 2,500 bytes, and ten times as long
+                # seed() without an argument reads 2,500 bytes, and takes ten times as long.
+                seed = os.urandom(16)
                 module.seed(int.from_bytes(seed, "little") if generator == "random" else list(seed))
 
 
 def _variables() -> dict[bytes, bytes]:
-    return os.environ._data  # type: ignore[attr-defined,no-any-return]  # to compare it costs a hundredth of what os.environ does
+    # 100 times faster to compare than os.environ.
+    return os.environ._data  # type: ignore[attr-defined,no-any-return]
 
 
 def _waited_for() -> int:
-    """Grows with each process that was started and waited for: none ends without having touched memory."""
+    """Returns a counter that grows with each reaped child: every process has page faults."""
     return resource.getrusage(resource.RUSAGE_CHILDREN).ru_minflt
 
 
@@ -151,7 +156,7 @@ def _has_children() -> bool:
 
 
 def _growth(size: int) -> int:
-    """By how much a process of that size may grow: less if it would soon meet its limit of memory."""
+    """Returns the allowed growth of a process of this size, which is less near its memory limit."""
     allowed = max(size, MAX_GROWTH)
     limit = resource.getrlimit(resource.RLIMIT_DATA)[0]
     return allowed if limit == resource.RLIM_INFINITY else min(allowed, max(limit - size, 0) // 2)

@@ -1,8 +1,9 @@
-"""Notes how the import of modules seeds the global generators of random numbers, Python's and numpy's.
+"""Records how imports seed the global RNGs of random and numpy.
 
-Executions are forked from a process that has imported their modules. After `random.seed(42)` in a module each of them has to draw
-the same numbers, as after an import of its own. Without it, each has to draw others. `random.seed(time.time())` means the latter as
-well, so a seed counts only if the module's discovery, another import of the same code, has seen the same one.
+Executors are forked after the import. After `random.seed(42)` in a module, all of them must draw
+the same numbers, as they would after their own import. Without a seed, or after
+`random.seed(time.time())`, they must draw different ones. So a seed counts only if discovery, a
+separate import of the same code, saw the same one.
 """
 
 from __future__ import annotations
@@ -25,11 +26,11 @@ _FILE = "seeds.json"
 
 
 class Seeds:
-    """Watches the modules of the generators as soon as they are imported."""
+    """Wraps the seed functions of the RNG modules as soon as they are imported."""
 
     def __init__(self) -> None:
         self.given: dict[str, list[str]] = {}  # by module
-        self.places: dict[str, str] = {}  # where the last one was given
+        self.places: dict[str, str] = {}  # the call site of the last seed
         self._undo: list[tuple[ModuleType, str, Any, Any]] = []
         self._watcher = _import_hooks.Watcher(_SETTERS, self._watch)
 
@@ -65,7 +66,7 @@ class Seeds:
             file.write(_json.dumps(self.given))
 
     def holding(self, snapshot: str) -> list[str]:
-        """The modules whose generators have a seed that each import of the snapshot gives them."""
+        """Returns the RNG modules that every import of the snapshot seeds identically."""
         with open(os.path.join(snapshot, _FILE), "rb") as file:
             seen = _json.loads(file.read())
         return [name for name, given in self.given.items() if given and given[-1] and given[-1] in seen.get(name, ())]

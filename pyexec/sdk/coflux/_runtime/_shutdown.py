@@ -1,4 +1,4 @@
-"""The end of an execution's process, after its result: what still works gets time."""
+"""Shuts an executor down after its result, with a grace period for threads and exit handlers."""
 
 from __future__ import annotations
 
@@ -19,14 +19,15 @@ if TYPE_CHECKING:
     from coflux._context import Context
     from coflux._target import Target
 
-# Seconds that each process has. After an error it has no more, because the next attempt waits until the process is gone.
+# Seconds. A failed execution gets no more, because the next attempt waits for its exit.
 MIN_LINGER = 5.0
 
 
 def linger(params: dict[str, Any], began: float, target: Target[..., Any], value: object) -> float:
-    """For how many seconds threads and exit handlers may go on after the function has returned the value."""
+    """Returns how many seconds threads and exit handlers may run after the function has returned.
+    """
     if "recurrent" in target.options.flags and value is None:
-        return MIN_LINGER  # the function is called again when the process is gone
+        return MIN_LINGER  # the next recurrence waits for the exit
     seconds: float = params.get("linger_ms", 0) / 1000 if target.linger is None else target.linger
     if params.get("timeout_ms"):
         seconds = min(seconds, began + params["timeout_ms"] / 1000 - time.monotonic())
@@ -34,9 +35,9 @@ def linger(params: dict[str, Any], began: float, target: Target[..., Any], value
 
 
 def exit_process(context: Context | None = None) -> None:
-    """Ends the process as the interpreter does, without the time it takes to tear every module down.
+    """Exits as the interpreter would, but skips the slow module teardown.
 
-    With a context, threads that still work when its time is over are named in its log.
+    With a context, threads that outlive the grace period are named in its log.
     """
     streams = sys.modules.get("coflux._streams")
     if streams is not None:
@@ -48,12 +49,13 @@ def exit_process(context: Context | None = None) -> None:
             flush()
             os._exit(0)
     threading = sys.modules.get("threading")
-    if threading is not None and (_thread._count() or threading._threading_atexits):  # else there is nothing to wait for
+    if threading is not None and (_thread._count() or threading._threading_atexits):
+        # Else there is nothing to wait for.
         if context is not None and _thread._count():
             try:
                 _thread.start_new_thread(_enforce_linger, (context,))
             except RuntimeError:
-                pass  # there can be no more threads; the engine ends the process a little later
+                pass  # out of threads; the engine kills the process a little later
         threading._shutdown()
     atexit._run_exitfuncs()
     flush()
@@ -76,6 +78,6 @@ def flush() -> None:
         try:
             stream.flush()
         except Exception:
-            pass  # user code may have put anything there
+            pass  # user code may have replaced it with anything
     _output.finish()
     flush_real_streams()

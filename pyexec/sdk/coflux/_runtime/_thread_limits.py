@@ -1,6 +1,7 @@
-"""Has libraries compute with as many threads as a task needs processors. Each would start one for every processor of the machine otherwise.
+"""Limits the thread pools of numeric libraries to the task's CPUs, instead of the machine's.
 
-Libraries that are imported later, and sub-processes, read variables. Those that are there already have functions for it.
+Subprocesses and libraries that are imported later read environment variables. Libraries that are
+already loaded are configured through their API.
 """
 
 from __future__ import annotations
@@ -14,19 +15,20 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-_VARIABLE = "OMP_NUM_THREADS"  # which OpenBLAS, MKL, NumExpr and PyTorch read, too
-_OTHERS = ("POLARS_MAX_THREADS", "RAYON_NUM_THREADS", "LOKY_MAX_CPU_COUNT")  # the last one is joblib's
+_VARIABLE = "OMP_NUM_THREADS"  # also read by OpenBLAS, MKL, NumExpr and PyTorch
+# The last one is joblib's.
+_OTHERS = ("POLARS_MAX_THREADS", "RAYON_NUM_THREADS", "LOKY_MAX_CPU_COUNT")
 
 _LIBRARIES = ("libgomp", "libomp", "libiomp", "libopenblas", "libscipy_openblas", "libmkl_rt")
 
-# What gives the number of threads, and what sets it. Copies of OpenBLAS in wheels have names of their own.
+# Getters and setters of the thread count. Copies of OpenBLAS in wheels have prefixed names.
 _FUNCTIONS = [("omp_get_max_threads", "omp_set_num_threads"), ("MKL_Get_Max_Threads", "MKL_Set_Num_Threads")] + [
     (f"{first}openblas_get_num_threads{last}", f"{first}openblas_set_num_threads{last}") for first in ("", "scipy_") for last in ("", "64_")
 ]
 
 
 def apply(processors: float) -> None:
-    """Changes nothing for the libraries whose variable is set."""
+    """Limits the thread pools, except for libraries whose variable is already set."""
     threads = max(1, -int(-processors // 1))
     for variable in _OTHERS:
         os.environ.setdefault(variable, str(threads))
@@ -43,7 +45,7 @@ def apply(processors: float) -> None:
 
 
 def _loaded(path: str) -> Any:
-    """The library as it is in memory. An installation may have moved, replaced or removed its file since."""
+    """Returns a handle of a loaded library, even if its file has since been moved or removed."""
     import ctypes
 
     path = path.removesuffix(" (deleted)")

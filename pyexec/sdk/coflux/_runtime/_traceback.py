@@ -1,4 +1,4 @@
-"""Tracebacks as the user's code sees them: without the frames of this package and of the import machinery."""
+"""Describes errors, with tracebacks that omit this package and the import machinery."""
 
 from __future__ import annotations
 
@@ -17,14 +17,16 @@ if TYPE_CHECKING:
 
 
 def text(exc: BaseException) -> str:
-    """As Python prints it. What came out of another execution is followed by its traceback there, so it ends at the line that failed."""
+    """Formats a traceback. That of a remote error continues with its frames in the other execution.
+    """
     _snapshot.prime_lines(_files(exc, set()))
     found = "".join(_lines(exc, set()))
     if '  File "' in found:
         return found
     last = traceback.extract_tb(exc.__traceback__)[-1:]
     if last and last[0].filename.startswith(ROOT) and (last[0].line or "").startswith("raise "):
-        return ""  # this package refuses something, such as a value that a task returned: the message says it all
+        # This package raised it, for example for a bad return value, so the message suffices.
+        return ""
     return "".join(traceback.format_exception(exc))
 
 
@@ -54,7 +56,7 @@ def _foreign(filename: str) -> bool:
 
 
 def _files(exc: BaseException | None, seen: set[int]) -> set[str]:
-    """The files that the exception and those it came from point into."""
+    """Returns the files in the tracebacks of an exception, its causes and its contexts."""
     files: set[str] = set()
     while exc is not None and id(exc) not in seen:
         seen.add(id(exc))
@@ -71,7 +73,8 @@ def describe(exc: BaseException, target: Target[..., Any] | None) -> dict[str, o
     retryable = None
     if target is not None and target.options.retries is not None:
         try:
-            retryable = target.options.retries.accepts(exc)  # type: ignore[arg-type]  # also sys.exit and the like
+            # Exc may be a BaseException.
+            retryable = target.options.retries.accepts(exc)  # type: ignore[arg-type]
         except Exception as other:
             exc = other
     described: dict[str, object] = {
@@ -82,7 +85,7 @@ def describe(exc: BaseException, target: Target[..., Any] | None) -> dict[str, o
     try:
         described["exact"] = _failures.pack(exc)
     except Exception:
-        pass  # the text is enough to fail with
+        pass  # the message is enough
     if retryable is not None:
         described["retryable"] = retryable
     return described

@@ -1,13 +1,16 @@
-"""What this process has used, with the processes that it has waited for. It is sent with each result, so short calls cost the node no look of its own."""
+"""Resource usage of this process and its reaped children.
+
+It is sent with each result, so the node need not measure short calls.
+"""
 
 from __future__ import annotations
 
-from os import O_RDONLY, close, open, read  # user code may replace those of the module
+from os import O_RDONLY, close, open, read  # user code may patch the os module
 from resource import RUSAGE_CHILDREN, RUSAGE_SELF, getrusage
 
 
 def measure() -> list[int]:
-    """Microseconds of processor time, and bytes: the highest resident memory of one process, what was read, and what was written."""
+    """Returns CPU microseconds, the peak RSS of any one process, bytes read and bytes written."""
     own, waited = getrusage(RUSAGE_SELF), getrusage(RUSAGE_CHILDREN)
     try:
         fd = open(b"/proc/self/io", O_RDONLY)
@@ -16,6 +19,6 @@ def measure() -> list[int]:
         finally:
             close(fd)
         bytes_read, bytes_written = int(words[1]), int(words[3])
-    except (OSError, IndexError, ValueError):  # the kernel does not count it, or all descriptors are in use
+    except (OSError, IndexError, ValueError):  # no I/O accounting, or out of descriptors
         bytes_read = bytes_written = 0
     return [int((own[0] + own[1] + waited[0] + waited[1]) * 1e6), max(own[2], waited[2]) << 10, bytes_read, bytes_written]

@@ -1,7 +1,7 @@
-"""An execution of nothing, again and again, before a fork server makes executors of itself.
+"""Warms up a fork server by running no-op executions before it forks.
 
-CPython writes to what it runs: caches of types, bytecode that fits itself to what it meets, symbols that are looked up at the
-first call. What is written before the fork is shared by all executors; each would copy those pages otherwise.
+CPython writes to the code that it runs: type caches, specialized bytecode, lazily bound symbols.
+Pages written before the fork are shared; otherwise each executor would copy them.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import os
 from coflux import _channel, _context, _json, task
 from coflux._runtime import _execute, _output
 
-# Bytecode has settled after that many runs.
+# Bytecode specialization has settled after this many runs.
 RUNS = 12
 
 
@@ -21,7 +21,10 @@ def nothing() -> None:
 
 
 def run() -> None:
-    """Leaves no trace but the memory of it. sys.stdout and sys.stderr are those of executors, without a context."""
+    """Runs the no-op executions.
+
+    Afterwards, sys.stdout and sys.stderr are captured without a context.
+    """
     to_read, to_write = os.pipe(), os.pipe()
     try:
         channel = _channel.Channel(to_read[0], to_write[1])

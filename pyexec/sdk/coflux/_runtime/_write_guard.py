@@ -1,8 +1,9 @@
-"""Keeps files whole that a module opens for writing when it is imported.
+"""Prevents an import from truncating files that the module opens for writing.
 
-Nodes import modules also when nothing runs, and `out = open("result.csv", "w")` would empty yesterday's results then. While modules are
-imported for that, what is written to a file that has content goes into another one, and takes the place of the content when
-the file is closed. What is still open after the import was not meant for this process, and is forgotten.
+Nodes also import modules when nothing runs, and `out = open("result.csv", "w")` would then destroy
+yesterday's results. During such an import, writes to a non-empty file go to a shadow file, which
+replaces the content when it is closed. Shadow files that are still open after the import are
+discarded.
 """
 
 from __future__ import annotations
@@ -21,13 +22,14 @@ _PATCHED_MODULES: tuple[Any, ...] = (io, builtins)
 
 
 class WriteGuard:
-    """Takes the place of open() until the end."""
+    """Replaces open() until end() is called."""
 
     def __init__(self) -> None:
         self._open: Any = io.open
-        self.__wrapped__, self.__name__, self.__qualname__, self.__module__ = io.open, "open", "open", "io"  # for those who look closer
+        # For introspection.
+        self.__wrapped__, self.__name__, self.__qualname__, self.__module__ = io.open, "open", "open", "io"
         self._ended = False
-        self.written: dict[int, str] = {}  # the paths of the files that are open, by the id of the draft
+        self.written: dict[int, str] = {}  # the paths of the open files, by id of their shadow
         for module in _PATCHED_MODULES:
             module.open = self
 
@@ -47,7 +49,7 @@ class WriteGuard:
         return self._open_shadow(file, mode, *args, **kwargs)
 
     def _open_shadow(self, file: Any, mode: str, buffering: int = -1, encoding: Any = None, errors: Any = None, newline: Any = None, *_: Any) -> Any:
-        os.close(os.open(file, os.O_WRONLY))  # it raises what the user's call would
+        os.close(os.open(file, os.O_WRONLY))  # raises the same errors as the user's call would
         raw = _ShadowFile(self, file)
         if buffering == 0 and "b" in mode:
             return raw
@@ -79,7 +81,7 @@ class _ShadowFile(io.FileIO):
         guard.written[id(self)] = os.path.abspath(os.fsdecode(file))
 
     def is_mapped(self) -> bool:
-        """Whether the file is in use without being open, as that of numpy.memmap."""
+        """Reports whether the file is memory-mapped, as by numpy.memmap."""
         with io.FileIO("/proc/self/maps") as file:
             return os.fsencode(self._shadow_path) in file.readall()
 

@@ -52,8 +52,8 @@ _IMMUTABLE = {
 def key(value: object, pickled: Container[int], paths: EnginePaths | None) -> tuple[str, bool] | None:
     """Returns the canonical key, and whether it is local (see EnginePaths.replace).
 
-    pickled has the ids of the parts that travel as pickles. Within them, the order of dicts and
-    the sharing of mutable objects count. Elsewhere they never have. Returns None for a value that
+    pickled has the ids of the parts that travel as pickles. Within them, the order of dicts and the
+    sharing of mutable objects count. Elsewhere they never have. Returns None for a value that
     cannot be walked, such as a very deep one: its ordinary key applies.
     """
     walker = _Walker(pickled, paths)
@@ -228,7 +228,8 @@ class _Walker:
         return self.encode(function) if isinstance(function, type) else self._content(function)
 
     def _global(self, module: str, name: str) -> bytes:
-        return _node("global", "pathlib" if module == "pathlib._local" else module, name)  # Python 3.13
+        # Python 3.13.
+        return _node("global", "pathlib" if module == "pathlib._local" else module, name)
 
     def _stable_parts(self, value: Any) -> Iterable[bytes] | None:
         """Returns the parts of an object whose pickle is not stable, or None for other objects."""

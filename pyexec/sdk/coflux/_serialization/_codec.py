@@ -1,4 +1,4 @@
-"""Python values to the wire and back (adapter protocol 3, typed wrappers)."""
+"""Serializes and deserializes values (adapter protocol 3, typed wrappers)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from coflux._serialization._encoder import References
     from coflux._serialization._engine_paths import EnginePaths
 
-# A payload above this goes into a file.
+# A larger payload is written to a file.
 INLINE_LIMIT = 65536
 
 
@@ -26,11 +26,12 @@ def serialize(
     value: object, directory: str, *, source: str = "", keyed: bool = False, shown: bool = False,
     canonical: bool = False, paths: EnginePaths | None = None,
 ) -> dict[str, object]:  # fmt: skip
-    """The wire value; its fragments, and above the limit its text, are put into new files in the directory.
+    """Returns the wire value. Fragments and large payloads are written to new files in directory.
 
-    source begins the sentence that refuses what cannot be passed on, for example "rows() returned". keyed adds the key
-    by which a cache finds equal values. shown is for values that only people read: what cannot be passed on is described.
-    canonical adds the key of _canonical where the ordinary one is unstable or has one of the paths.
+    source: the prefix of error messages, for example "rows() returned".
+    keyed: adds the key by which a cache finds equal values.
+    shown: for display only, so unpicklable values are replaced by their repr.
+    canonical: adds a canonical key if the ordinary one is unstable or contains one of paths.
     """
     files = sys.modules.get("coflux._files")
     if files is not None and not shown and files.uploader.get() is None:
@@ -54,7 +55,7 @@ def serialize(
 
         if found := _canonical.key(value, () if encoder.key_bytes else encoder.referred, paths):
             wire["canonical"], wire["local"] = found
-    if encoder.notes:  # which are no part of the key
+    if encoder.notes:  # notes are not part of the key
         for reference, notes in encoder.notes:
             reference.update(notes)
         text = _json.dumps(encoded)
@@ -65,7 +66,7 @@ def serialize(
 
 
 def deserialize(value: dict[str, Any] | None) -> Any:
-    """The Python value of a wire value; an unknown kind of value counts as null."""
+    """Returns the Python value of a wire value. Unknown kinds become None."""
     if value is None or value.get("type") not in ("inline", "file"):
         return None
     if value.get("format", "json") != "json":
@@ -82,7 +83,7 @@ def deserialize(value: dict[str, Any] | None) -> Any:
 
 
 def notes_in(value: Any) -> dict[int, dict[str, Any]]:
-    """The references in the JSON of a value that say who has made it, or that they are a File, by their index."""
+    """Returns the references in a value's JSON that have provenance or are a File, by index."""
     if isinstance(value, dict) and value.get("type") == "ref":
         return {value["index"]: value} if value.get("made") or value.get("file") else {}
     found = {}

@@ -1,4 +1,4 @@
-"""The beginning of a table, for people who look at a result."""
+"""Previews of DataFrames, for display with a result."""
 
 from __future__ import annotations
 
@@ -7,18 +7,18 @@ from typing import Any
 
 from coflux import _json
 
-# How much of a table is shown: it travels with the value through the tables of the mesh.
+# A preview is small, because it is replicated with the value.
 MAX_ROWS, MAX_COLUMNS, MAX_CELL_LENGTH, MAX_BYTES = 20, 20, 60, 4096
 
 
 def preview(value: Any) -> dict[str, object] | None:
-    """The first rows of a DataFrame or Series of pandas, a DataFrame of polars or a table of pyarrow. None for anything else."""
+    """Returns the first rows of a pandas, polars or pyarrow table or a pandas Series, or None."""
     for module, read in (("pandas", _pandas), ("polars", _polars), ("pyarrow", _arrow)):
         if type(value).__module__.partition(".")[0] == module and module in sys.modules:
             try:
                 head = read(value, sys.modules[module])
                 return head and _truncate(len(value), *head)
-            except Exception:  # of whatever a table may hold: then there is nothing to show
+            except Exception:  # cells may hold anything; then there is no preview
                 return None
     return None
 
@@ -64,10 +64,11 @@ def _arrow(value: Any, pyarrow: Any) -> tuple[list[object], int, list[Any]] | No
 
 
 def _cell(value: Any) -> Any:
-    """A number, a text, True, False, or None for nothing."""
+    """Converts a cell to a number, string, bool or None."""
     if hasattr(value, "item") and getattr(value, "ndim", 1) == 0:
-        value = value.item()  # of numpy
-    if value is None or (value != value) is True or type(value).__name__ == "NAType":  # an array gives an array, and NA gives NA
+        value = value.item()  # a numpy scalar
+    if value is None or (value != value) is True or type(value).__name__ == "NAType":
+        # Comparing an array returns an array, and NA returns NA.
         return None
     if type(value) is bool or type(value) is int and abs(value) < 1 << 53 or type(value) is float and abs(value) != float("inf"):
         return value

@@ -1,4 +1,4 @@
-"""Python values to the wire (adapter protocol 3, typed wrappers)."""
+"""Encodes Python values as wire JSON and references (adapter protocol 3, typed wrappers)."""
 
 from __future__ import annotations
 
@@ -16,32 +16,32 @@ if TYPE_CHECKING:
 
     References: TypeAlias = list[list[Any]]
 
-# A value with more fragments than MANY that are smaller than SMALL bytes is pickled as a whole.
+# A value with too many small fragments is pickled as a whole.
 MAX_SMALL_FRAGMENTS, SMALL_FRAGMENT_BYTES = 32, 4096
 
 # A value with more items than this is pickled as a whole, which takes a tenth of the time.
 MAX_ITEMS = 250_000
 
-# Of a value that was pickled: up to this size its text is sent as well, if that has at most so many characters.
+# A small pickled value also gets its repr, if that is short.
 MAX_REPR_BYTES, MAX_REPR_LENGTH = 512, 100
 
-# The packages with tables of which people see the beginning (_dataframe_preview).
+# The packages whose tables get a preview.
 DATAFRAME_PACKAGES = ("pandas", "polars", "pyarrow")
 
-# Up to this size, the JSON of a model is sent for people to read.
+# Up to this size, a model's JSON is sent for display.
 MAX_DISPLAY_SIZE = 16384
 
 
 class PickleWhole(Exception):
-    """Says that a value has to be pickled as a whole."""
+    """The value must be pickled as a whole."""
 
 
 class Encoder:
     """Encodes one value.
 
-    JSON has forms for the built-in types. Objects of their subclasses get the form of the built-in type, which people and
-    other programs can read, and so do dataclasses, enums and numbers of numpy; for Python, serialize adds the value as it is.
-    Everything else is a reference.
+    Built-in types have JSON forms. Their subclasses, dataclasses, enums and numpy numbers get the
+    JSON of a built-in type for people and other programs, and serialize adds an exact pickle for
+    Python. Everything else becomes a reference.
     """
 
     def __init__(self, top: object, directory: str, source: str, keyed: bool, shown: bool) -> None:
@@ -49,19 +49,22 @@ class Encoder:
         self.directory = directory
         self.source = source
         self.references: References = []
-        self.referred: dict[int, tuple[int, object]] = {}  # by id: the index of an object's reference, and the object
-        self.classes: list[bytes] = []  # what the JSON does not say about objects of subclasses
-        self.reordered: list[tuple[dict[str, object], list[object]]] = []  # dicts, and their items in sorted order
-        self.notes: list[tuple[dict[str, object], dict[str, object]]] = []  # references, and what is said of them beside the key
-        self.shared = False  # a list, dict or set is in the value more than once
+        # By id: the index of an object's reference, and the object.
+        self.referred: dict[int, tuple[int, object]] = {}
+        self.classes: list[bytes] = []  # the state of subclass instances that JSON omits
+        # Dicts, and their items in sorted order.
+        self.reordered: list[tuple[dict[str, object], list[object]]] = []
+        # References, with annotations that are not part of the key.
+        self.notes: list[tuple[dict[str, object], dict[str, object]]] = []
+        self.shared = False  # a list, dict or set occurs more than once
         self.frozen = False  # the value has a frozenset, whose repr cannot be used to sort it
-        self._seen: set[int] = set()  # the ids of those that were encoded
+        self._seen: set[int] = set()  # ids of the containers encoded so far
         self._keyed = keyed
         self._shown = shown
-        self.small = 0  # how many fragments are
-        self.items = 0  # of all lists, dicts and so on
-        self.key_bytes = b""  # of a value that is pickled as a whole: the same for equal values
-        self._plain = False  # alike is the same in every process
+        self.small = 0  # the number of small fragments
+        self.items = 0  # the total length of all containers
+        self.key_bytes = b""  # the key material of a value that is pickled as a whole
+        self._plain = False  # key_bytes is the same in every process
         self._not_finite: dict[str, dict[str, object]] = {}
         self._within: set[int] = set()  # the dataclasses whose fields are being encoded, by id
 
@@ -77,11 +80,12 @@ class Encoder:
         known = self._scalar(value) or self._model(value)
         if known:
             return known
-        readable = value if self._keyed else _readable(value)  # keys are made of the object itself
+        # Keys are computed from the object itself.
+        readable = value if self._keyed else _readable(value)
         return self._reference(value) if readable is value else self._encode_display(value, readable)
 
     def _encode_display(self, value: object, readable: object) -> object:
-        """The JSON of what people read instead of an object."""
+        """Encodes the display form of an object."""
         if id(value) in self._within:
             raise PickleWhole  # it contains itself
         self._grow(4)
@@ -89,7 +93,8 @@ class Encoder:
         self._within.add(id(value))
         try:
             encoded = self.encode(readable)
-        except Exception:  # Large, nested too deeply, or a part that fails: pickling may succeed all the same
+        except Exception:
+            # Too large, too deep, or a part has failed. Pickling may still succeed.
             raise PickleWhole from None
         self._within.discard(id(value))
         return encoded
@@ -102,7 +107,10 @@ class Encoder:
         return self.pickle_whole()
 
     def pickle_whole(self) -> object:
-        """The whole value as one fragment; the handles and assets in it are references too, so that the engine knows them."""
+        """Pickles the whole value as one fragment.
+
+        Its handles and assets are still listed as references.
+        """
         for reference in self.references:
             if reference[0] == "fragment":
                 os.unlink(reference[2])
@@ -120,10 +128,10 @@ class Encoder:
         if not self._keyed or self._shown:
             return format, path, metadata
         self.key_bytes, self._plain = _fragments.key_bytes(value)
-        return "exact", path, metadata  # which is no part of the key
+        return "exact", path, metadata  # "exact" fragments are not part of the key
 
     def _named(self, value: Any) -> Any:
-        """Pickles a handle or an asset, and refers to it."""
+        """Reduces a handle or an asset, and adds a reference to it."""
         self.references.append(self._make_reference(value))
         return value.__reduce_ex__(4)
 
@@ -133,7 +141,7 @@ class Encoder:
             raise PickleWhole
 
     def key(self, encoded: object) -> str:
-        """The hash of the JSON with all dicts sorted, and of what the JSON leaves out."""
+        """Returns the hash of the JSON with all dicts sorted, and of what the JSON leaves out."""
         if self.key_bytes:
             return sha256(self.key_bytes)
         for wrapper, items in self.reordered:
@@ -144,14 +152,16 @@ class Encoder:
         return sha256(b"\n".join([text, *self.classes]))
 
     def unstable(self) -> bool:
-        """Whether an equal value may have another key, so that a canonical key is worth its cost."""
+        """Reports whether an equal value may have another key, so that a canonical key is worth its
+        cost.
+        """
         if self.key_bytes:
             return not self._plain
         pickled = any(reference[0] == "fragment" and reference[1] != "bytes" for reference in self.references)
         return pickled or self.frozen or bool(self.classes)
 
     def inexact(self, value: Any) -> None:
-        """Notes that the JSON does not say all about the value."""
+        """Records that the JSON does not fully describe the value."""
         if not self._keyed or self._shown:
             self.classes = [b""]
             return
@@ -203,22 +213,25 @@ class Encoder:
         order = ordered(keys)
         in_order = [part for key in order for part in (self.encode(key), self.encode(value[key]))]
         wrapper["items"] = in_order
-        if order != keys:  # references are numbered in sorted order all the same, as they are for equal dicts
+        if order != keys:
+            # References stay numbered in sorted order, as for equal dicts.
             places = {key: 2 * place for place, key in enumerate(order)}
             wrapper["items"] = [part for key in keys for part in in_order[places[key] : places[key] + 2]]
             self.reordered.append((wrapper, in_order))
         return wrapper
 
     def _scalar(self, value: Any) -> dict[str, object] | None:
-        # A value of these classes exists only if its module was imported, so nothing is imported for the question.
+        # Instances of these classes exist only if their module is loaded, so the checks import
+        # nothing.
         if "datetime" in sys.modules:
             datetime = sys.modules["datetime"]
             for name in ("datetime", "date", "time"):
                 if isinstance(value, getattr(datetime, name)):
-                    return None if value != value else self._temporal(name, getattr(datetime, name), value)  # NaT of pandas
+                    # NaT of pandas.
+                    return None if value != value else self._temporal(name, getattr(datetime, name), value)
             if isinstance(value, datetime.timedelta):
                 seconds = value.total_seconds()
-                largest = abs(value.days) >= 999999999  # of which the seconds may be rounded up to too many
+                largest = abs(value.days) >= 999999999  # the seconds may round up and overflow
                 if type(value) is not datetime.timedelta or largest or datetime.timedelta(seconds=seconds) != value:
                     self.inexact(value)
                 return {"type": "duration", "value": seconds}
@@ -239,11 +252,13 @@ class Encoder:
         return None
 
     def _model(self, value: Any) -> object:
-        """What people read of a pydantic model. None if it has no such form, an empty one, or a large one that no cache needs."""
+        """Returns the display form of a pydantic model, or None if it has none or is needlessly
+        large.
+        """
         model = getattr(sys.modules.get("pydantic"), "BaseModel", None)
         if model is None or not isinstance(value, model):
             return None
-        self._grow(16)  # it takes as long as so many items
+        self._grow(16)  # a model costs about as much as 16 items
         try:
             text = value.model_dump_json(warnings=False)
         except Exception:  # version 1 of pydantic, or a field that JSON cannot hold
@@ -266,7 +281,7 @@ class Encoder:
         return wrapper
 
     def _non_finite(self, value: float) -> dict[str, object]:
-        """NaN and the infinities, which JSON does not have; of each one fragment is enough."""
+        """Encodes NaN and the infinities, which JSON lacks, as one shared fragment each."""
         name = repr(value)
         if name not in self._not_finite:
             from coflux._serialization import _fragments
@@ -283,7 +298,7 @@ class Encoder:
             if self._shown:
                 return repr(value)
             if self._within:
-                raise PickleWhole from None  # the object around it may leave that out when it is pickled
+                raise PickleWhole from None  # the enclosing object may omit it when pickled
             raise TypeError(f"{self.source or 'this is'} {'' if value is self.top else 'a value with '}{exc}") from None
         self.referred[id(value)] = len(self.references), value
         wrapper = self._refer(reference)
@@ -308,14 +323,16 @@ class Encoder:
             self.notes.append((wrapper, notes))
 
     def _has_identity(self, value: Any) -> bool:
-        """Whether the object equals no other, so that it has to stay one object where a value has it twice."""
+        """Reports whether the object compares by identity, so that repeated occurrences must stay
+        shared.
+        """
         kind: Any = type(value)
         if self._shown or kind.__eq__ is not object.__eq__ or isinstance(value, (type, type(write_file))):
             return False
         return not ("enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum))
 
     def _make_reference(self, value: Any) -> list[Any]:
-        """The reference to a value that has no JSON of its own."""
+        """Returns the reference for a value without a JSON form."""
         from coflux._handles import Execution, Input
 
         if isinstance(value, Execution):
@@ -345,7 +362,7 @@ class Encoder:
         return ["fragment", format, path, size, metadata]
 
 
-# The built-in types of which others are made, with their JSON. What is a float here may be one of numpy.
+# The built-in base types, with their encoders. float also matches numpy.float64.
 _CONTAINERS: tuple[tuple[type, Callable[[Encoder, Any], object]], ...] = (
     (float, Encoder._float),
     (list, Encoder._list),
@@ -359,7 +376,10 @@ _CONTAINERS: tuple[tuple[type, Callable[[Encoder, Any], object]], ...] = (
 
 
 def short_repr(value: Any) -> str:
-    """How Python prints a small value of its own library, an enum or a dataclass; "" for others, which may take long or tell too much."""
+    """Returns a short repr of a standard library value, enum or dataclass.
+
+    Other values yield "", because their repr may be slow or reveal too much.
+    """
     kind: Any = type(value)
     if "enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum) and value.name:
         return f"{kind.__name__}.{value.name}"
@@ -375,7 +395,7 @@ def short_repr(value: Any) -> str:
 
 
 def format_call(name: str, arguments: Iterable[Any]) -> str:
-    """A call as people read it: read("b.csv")."""
+    """Formats a call for display, such as read("b.csv")."""
     texts = []
     for value in arguments:
         if type(value) is str:
@@ -389,7 +409,8 @@ def format_call(name: str, arguments: Iterable[Any]) -> str:
 
 
 def _readable(value: Any) -> object:
-    """What people read instead of an object that JSON does not have; the object itself if there is nothing."""
+    """Returns the display form of an object that JSON lacks, or the object itself if it has none.
+    """
     kind = type(value)
     if "<locals>" in kind.__qualname__:
         return value  # it cannot be pickled
@@ -407,7 +428,8 @@ def _readable(value: Any) -> object:
         return value
     try:
         shown = {field.name: getattr(value, field.name, None) for field in sys.modules["dataclasses"].fields(value) if field.repr}
-    except Exception:  # for example, SQLAlchemy loads some fields when they are read, which needs a session
+    except Exception:
+        # For example, SQLAlchemy loads some fields when they are read, which needs a session.
         return value
     large = any(isinstance(part, (str, list, dict, tuple, set, frozenset)) and len(part) > MAX_DISPLAY_SIZE for part in shown.values())
     return value if large else shown

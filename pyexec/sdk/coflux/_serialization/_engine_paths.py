@@ -47,8 +47,8 @@ class EnginePaths:
         """Returns the text with a placeholder for each directory, and whether the result is local.
 
         A local result has a meaning only within the step: another step's working directory has
-        other files. The path of an unmodified File is not local, because the placeholder is
-        derived from its content and name.
+        other files. The path of an unmodified File is not local, because the placeholder is derived
+        from its content and name.
         """
         text, local = text.replace("\0", "\0\0"), False  # no text can imitate a placeholder
         if FILE_PREFIX in text:

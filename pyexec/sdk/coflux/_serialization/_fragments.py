@@ -1,4 +1,4 @@
-"""Values that travel beside the JSON, in files of their own: what only pickle can write, and bytes."""
+"""Fragments: pickles and bytes that are sent in separate files alongside the JSON."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ if TYPE_CHECKING:
 Resolver = Callable[[int], Any]
 
 
-# A value as it is, beside its JSON: up to this size within the message, above it in a file.
+# An exact pickle up to this size is inlined in the message. A larger one goes into a file.
 EXACT_LIMIT = 2048
 
 _PLAIN = frozenset((dict, list, tuple, set, bool, bytes))
 
-# What to write instead of things that live in one process.
+# Advice for unpicklable values, by type name.
 _ADVICE = {
     "generator": "use list(...), or coflux.stream(...) to hand over each item as soon as it is there",
     "async_generator": "use [item async for item in ...]",
@@ -62,7 +62,7 @@ class _Names:
 
 
 class Pickler(_failures.Pickler):
-    """Pickles generic models of pydantic too, and equal models alike."""
+    """Also pickles generic pydantic models, and pickles equal models identically."""
 
     def reducer_override(self, obj: Any) -> Any:
         if isinstance(obj, type):
@@ -84,7 +84,8 @@ def _is_model(value: object) -> bool:
 
 
 def _dumps(value: Any, named: Callable[[Any], Any] | None = None) -> bytes:
-    protocol = 5 if type(value).__name__ == "DataFrame" else 4  # 5 copies tables once less; keys of caches depend on it
+    # Protocol 5 saves a copy of a DataFrame. Cache keys depend on this choice.
+    protocol = 5 if type(value).__name__ == "DataFrame" else 4
     out = io.BytesIO()
     pickler = (Pickler if "pydantic" in sys.modules else _failures.Pickler)(out, protocol)
     if named is not None:
@@ -96,13 +97,13 @@ def _dumps(value: Any, named: Callable[[Any], Any] | None = None) -> bytes:
 
 
 class _KeyPickler(Pickler):
-    """Pickles equal values alike: in whatever order their dicts and sets are, and whether equal parts are one object or several."""
+    """Pickles equal values identically, regardless of dict and set order and of object sharing."""
 
     def __init__(self, file: io.BytesIO) -> None:
         super().__init__(file, 4)
-        self.fast = True  # it does not remember objects, so it refuses those that contain themselves
-        self.seen: dict[int, tuple[int, object]] = {}  # objects that equal no other, by id
-        self.plain = True  # it has met only built-in types, which it pickles alike in every process
+        self.fast = True  # no memo, so recursive values raise
+        self.seen: dict[int, tuple[int, object]] = {}  # objects that compare by identity, by id
+        self.plain = True  # only built-in types so far, which pickle identically in every process
 
     def persistent_id(self, obj: Any) -> object:
         kind: Any = type(obj)
@@ -123,7 +124,7 @@ class _KeyPickler(Pickler):
 
 
 def key_bytes(value: Any) -> tuple[bytes, bool]:
-    """The same for equal values, to make keys of, and whether that holds in every process."""
+    """Returns bytes that are equal for equal values, and whether that holds across processes."""
     out = io.BytesIO()
     pickler = _KeyPickler(out)
     try:
@@ -134,19 +135,20 @@ def key_bytes(value: Any) -> tuple[bytes, bool]:
 
 
 class _ExactPickler(Pickler):
-    """Pickles a value without what its JSON refers to already."""
+    """Pickles a value, using the references of its JSON as persistent ids."""
 
     referred: dict[int, tuple[int, object]]
 
     def persistent_id(self, obj: object) -> int | None:
         found = self.referred.get(id(obj))
-        if found is None or "__orig_class__" in getattr(obj, "__dict__", ()):  # a reference does not say of what an Input[int] is
+        if found is None or "__orig_class__" in getattr(obj, "__dict__", ()):
+            # A reference would lose the type argument of an Input[int].
             return None
         return found[0]
 
 
 def add_exact(wire: dict[str, Any], value: Any, encoder: Encoder) -> None:
-    """Puts a value of which the JSON does not say all beside that JSON."""
+    """Attaches an exact pickle to a wire value whose JSON is lossy."""
     out = io.BytesIO()
     pickler = _ExactPickler(out)
     pickler.referred = encoder.referred
@@ -163,7 +165,7 @@ def add_exact(wire: dict[str, Any], value: Any, encoder: Encoder) -> None:
 
 
 def subclass_state(value: Any) -> bytes:
-    """What the JSON of a built-in type does not say about an object of a subclass, the same for equal objects."""
+    """Returns the class name and extra state of a subclass instance, equal for equal objects."""
     kind = type(value)
     name = f"{kind.__module__}.{kind.__qualname__} ".encode()
     state = value
@@ -178,7 +180,7 @@ def subclass_state(value: Any) -> bytes:
 
 
 class _Unpickler(pickle.Unpickler):
-    """Reads what any supported version of Python has written."""
+    """Reads the pickles of all supported versions of Python and of this package."""
 
     resolve: Resolver | None = None
 
@@ -192,7 +194,7 @@ class _Unpickler(pickle.Unpickler):
 
 
 def decode_exact(value: dict[str, Any], references: list[list[Any]], notes: dict[int, dict[str, Any]], resolve: Resolver) -> Any:
-    """The value that was put beside its JSON."""
+    """Loads the exact pickle that is attached to a wire value."""
     if "exact" in value:
         return _load(binascii.a2b_base64(value["exact"]), resolve=resolve)
     made = (notes.get(len(references) - 1) or {}).get("made")
@@ -210,7 +212,10 @@ def _load(data: bytes, kind: str = "", resolve: Resolver | None = None) -> Any:
 
 
 def pickled(value: Any, directory: str, named: Callable[[Any], Any] | None = None) -> tuple[str, str, dict[str, str]]:
-    """Format, file and metadata; Unpicklable if the value cannot be written. named pickles handles and assets."""
+    """Writes a pickle and returns its format, file and metadata, or raises Unpicklable.
+
+    named reduces handles and assets.
+    """
     try:
         data = _dumps(value, named)
     except Exception as exc:
@@ -219,7 +224,7 @@ def pickled(value: Any, directory: str, named: Callable[[Any], Any] | None = Non
 
 
 def round_trip(value: Any) -> tuple[Any, int]:
-    """The value as another process would get it, and how many bytes it takes on the way."""
+    """Returns a copy of the value as another process would get it, and the size of its pickle."""
     data = _dumps(value)
     return _load(data), len(data)
 
@@ -228,7 +233,8 @@ def decode(
     format: str, path: str | None, metadata: dict[str, Any], made: list[Any] | None = None,
     resolve: Resolver | None = None,
 ) -> Any:  # fmt: skip
-    """The value of a fragment; None for one without a file or of an unknown format. made is what _versions says of it."""
+    """Loads a fragment, or returns None without a file or a known format. made is its provenance.
+    """
     if not path or format not in ("bytes", "pickle", "json", "parquet"):
         return None
     if format == "parquet":
@@ -252,7 +258,7 @@ def decode(
 
 
 def _resolve(name: str) -> Any:
-    """The class of that dotted name; it may lie inside other classes."""
+    """Imports a class, possibly nested, by its dotted name."""
     parts = name.split(".")
     for cut in range(len(parts) - 1, 0, -1):
         module = ".".join(parts[:cut])
@@ -271,7 +277,7 @@ def _resolve(name: str) -> Any:
 
 
 def decode_legacy(value: dict[str, Any]) -> Any:
-    """A whole value in a format of older generations."""
+    """Loads a value in the format of an older protocol generation."""
     format, metadata = value.get("format"), value.get("metadata") or {}
     if format == "pickle" and value["type"] == "inline":
         import base64

@@ -1,4 +1,4 @@
-"""Values of packages that differ between machines: what is pickled with one version may be unreadable with another one, or something else."""
+"""Detects values that were pickled with another version of their package, and may load wrongly."""
 
 from __future__ import annotations
 
@@ -11,17 +11,18 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
-# Whose values have a shape, which is compared.
+# The packages whose values have a shape to compare.
 _SHAPED_PACKAGES = ("numpy", "pandas", "polars", "pyarrow", "scipy")
 
-# What was read although the versions differ, and whether even their first numbers do.
+# The version mismatches so far, with True if the major version differs.
 _differences: dict[str, bool] = {}
 
 
 def provenance(value: Any) -> list[object] | None:
-    """Package, version, node and shape of a value that is pickled; None if its package has no version."""
+    """Returns a value's package, version, node and shape, or None if the package has no version."""
     item = value
-    for _ in range(10):  # many alike are pickled as a whole, as is a large value that contains itself
+    # Look at the first element of collections, which may be pickled as a whole.
+    for _ in range(10):
         if type(item) in (list, tuple, dict) and item:
             item = next(iter(item.values() if type(item) is dict else item))
     package = type(item).__module__.partition(".")[0]
@@ -30,7 +31,8 @@ def provenance(value: Any) -> list[object] | None:
 
 
 def read(load: Callable[[], Any], by: list[Any], kind: str) -> Any:
-    """The value, unless another version of its package has made something else of it."""
+    """Loads a value, and raises if a version mismatch has made it unreadable or changed its shape.
+    """
     package, version, _, shape = by
     try:
         value = load()
@@ -49,7 +51,8 @@ def read(load: Callable[[], Any], by: list[Any], kind: str) -> Any:
 
 
 def differences(failed: bool) -> list[str]:
-    """What to say of the values that were read: after a failure all differences, otherwise the large ones."""
+    """Returns and clears the mismatches to report: all after a failure, otherwise only major ones.
+    """
     found = [text for text, large in _differences.items() if large or failed]
     _differences.clear()
     return found

@@ -31,7 +31,8 @@ _NUMBERS = {
     for point, group, indian in [(".", ",", r"|[1-9]\d?(?:,\d\d)+,\d{3}"), (",", ".", "")]
 }
 _PLAIN_SIGNS = str.maketrans("−–’\xa0\u202f\u2009０１２３４５６７８９．，－／：", "--'   0123456789.,-/:")
-_NO_CENTS = re.compile(r"(?<=\d[.,])(?:--?|—)(?=\)?$)")  # 120,- is a whole amount, not a negative one
+# 120,- is a whole amount, not a negative one.
+_NO_CENTS = re.compile(r"(?<=\d[.,])(?:--?|—)(?=\)?$)")
 _TOTAL = re.compile(r"\b(?:sub|zwischen|end)?(?:tota+l|sum|som|gesamt|celkem|razem|итог|合計|合计|小計)", re.IGNORECASE)
 _TOTAL_LABEL = re.compile(r"(?:sub|grand )?total:?|(?:zwischen|gesamt)?summe:?", re.IGNORECASE)
 
@@ -77,7 +78,8 @@ def warn_about_totals(table: Table, columns: Iterable[str]) -> None:
 
 
 def _totals(table: Table, column: str) -> Iterator[int]:
-    """Yields the rows that are called a total, or may be one and equal the sum of the rows above."""
+    """Yields the rows that are called a total, or may be one and equal the sum of the rows above.
+    """
     amounts = {number: float(row[column]) for number, row in table.rows.items() if type(row[column]) in _NUMBER_TYPES}
     whole = section = 0.0
     last = max(amounts, default=0)
@@ -147,7 +149,8 @@ def _decimals(value: Any) -> Readings:
         text = before + after if before in ("", "-", "+", "(") or after in ("", "-", ")") else ""
         if text == "-":  # the accounting format shows zero as "$ -"
             return {_ANY: Decimal(0)}
-        if text[:2] in ("-.", "-,"):  # "Fr. -.50" is half a franc in Switzerland, and negative elsewhere
+        if text[:2] in ("-.", "-,"):
+            # "Fr. -.50" is half a franc in Switzerland, and negative elsewhere.
             return {}
     signed = _SIGNED.fullmatch(_NO_CENTS.sub("00", text))
     if not signed:
@@ -166,7 +169,8 @@ def _floats(value: Any) -> Readings:
 
 
 def _integers(value: Any) -> Readings:
-    if isinstance(value, str) and re.search(r"\d[eE]", value):  # 1.23E+11 is what Excel leaves of a long id
+    if isinstance(value, str) and re.search(r"\d[eE]", value):
+        # 1.23E+11 is what Excel leaves of a long id.
         return {}
     return {key: int(number) for key, number in _decimals(value).items() if number == number.to_integral_value()}
 

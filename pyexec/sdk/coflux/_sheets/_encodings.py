@@ -31,7 +31,7 @@ _SAVE_AS = 'save the file as "CSV UTF-8" or as .xlsx'
 # next one and Windows-1252. For lists of Spanish names, Windows-1250 leads by up to 1.3.
 _MIN_WORDS, _MIN_LEAD, _MIN_LEAD_OVER_WESTERN = 8, 1.1, 3
 
-# The share of odd words, among the non-ASCII ones, from which a text counts as garbled.
+# The share of odd words, among the non-ASCII ones, from which a string counts as garbled.
 _GARBLED_SHARE = 0.05
 
 # The letters of Windows-1252 that occur together in the words of one language.
@@ -197,7 +197,7 @@ def _is_clean(table: Table) -> bool:
 
 
 def _is_clean_text(text: str) -> bool:
-    """Reports whether a text has no sign of a wrong encoding, in whatever language it is."""
+    """Reports whether a string has no sign of a wrong encoding, in whatever language it is."""
     if UNDECODABLE in text or any(unicodedata.category(char) in ("Cc", "Co") for char in text if not char.isascii()):
         return False
     return not re.search(rf"{_LETTER}(?:{_SYMBOL}|[©®«»ˇ˘˛˝─-▓]){_LETTER}|[a-zA-Z][Ͱ-ۿ]|[Ͱ-ۿ][a-zA-Z]", re.sub("[\u2e80-\uffff]", " ", text))

@@ -122,10 +122,13 @@ def _fill(table: Table, cells: Cells, headings: Headings, hidden: bool | None) -
     if not heading_row:
         raise headings.not_found(table.source)
     positions = headings.positions(table.source, heading_cells.items())
-    labels: dict[str, list[int]] = {column: [] for column in positions}  # rows with a string merged in from the left
-    repeated: dict[str, list[int]] = {column: [] for column in positions}  # rows with a number merged in from above
+    # Rows with a string merged in from the left.
+    labels: dict[str, list[int]] = {column: [] for column in positions}
+    # Rows with a number merged in from above.
+    repeated: dict[str, list[int]] = {column: [] for column in positions}
     for number, row in rows:
-        # A row needs a value of its own, or a record that is merged over two rows would count twice.
+        # A row needs a value of its own, or a record that is merged over two rows would count
+        # twice.
         is_empty = all(value is UNCALCULATED and position not in positions.values() for position, value in row.items())
         if is_empty or hidden is False and number in cells.hidden_rows:
             continue

@@ -67,7 +67,8 @@ class Cells:
     rows: dict[int, dict[int, Any]] = field(default_factory=dict)
     hidden_rows: set[int] = field(default_factory=set)
     merges: list[Merge] = field(default_factory=list)
-    doubtful: set[tuple[int, int]] = field(default_factory=set)  # formulas whose 0 may be a placeholder
+    # Formulas whose 0 may be a placeholder.
+    doubtful: set[tuple[int, int]] = field(default_factory=set)
 
 
 class Workbook:

@@ -1,4 +1,4 @@
-"""What a function's annotations say about its parameters."""
+"""Reads the parameter annotations of a function."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from coflux._parameters import Parameters, unwrapped
 
 
 def aliases_of(fn: typing.Any, generic: type) -> dict[int, typing.Any]:
-    """The parameters annotated with Input[Model] (perhaps as one of several types), by their place in the arguments."""
+    """Returns the annotations of the form generic[Model], also within unions, by parameter index.
+    """
     fn = unwrapped(fn)
     annotations = _raw(fn)
     found = {}
@@ -24,7 +25,7 @@ def _raw(fn: typing.Any) -> dict[str, typing.Any]:
     if sys.version_info >= (3, 14):
         import annotationlib
 
-        # Names that do not exist do not matter, unless they are the ones that are looked for.
+        # Undefined names must not raise: they may belong to other parameters.
         return annotationlib.get_annotations(fn, format=annotationlib.Format.FORWARDREF)
     return dict(getattr(fn, "__annotations__", {}))
 
@@ -33,13 +34,14 @@ def _evaluated(annotation: object, fn: typing.Any) -> object:
     if not isinstance(annotation, str):
         return annotation
     try:
-        return eval(annotation, fn.__globals__)  # the user's own source text, as typing.get_type_hints does
+        # The user's own source text, as typing.get_type_hints does.
+        return eval(annotation, fn.__globals__)
     except Exception:
-        return None  # it names something that only type checkers see
+        return None  # it uses a name that only type checkers see
 
 
 def _alias(annotation: typing.Any, generic: type) -> typing.Any:
-    """The alias Input[Model] in an annotation, if there is one."""
+    """Returns the first alias of generic in an annotation, or None."""
     if typing.get_origin(annotation) is generic:
         return annotation
     for part in typing.get_args(annotation):

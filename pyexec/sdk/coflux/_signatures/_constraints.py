@@ -1,6 +1,7 @@
-"""What Annotated says beside a type: limits, a description and examples, as keywords of JSON Schema.
+"""Converts Annotated metadata (limits, description, examples) to JSON Schema keywords.
 
-Limits stand apart, under "limits", where they refuse nothing. A node applies them at the desk and for webhooks.
+Limits are kept separately under "limits", where schema validation ignores them. A node enforces
+them only at the desk and for webhooks.
 """
 
 from __future__ import annotations
@@ -10,13 +11,13 @@ import math
 from collections.abc import Sequence
 from typing import Any
 
-# By the names that they have in Field of pydantic, and in annotated_types.
+# By their names in pydantic's Field and in annotated_types.
 _BOUNDS = {"ge": "minimum", "gt": "exclusiveMinimum", "le": "maximum", "lt": "exclusiveMaximum"}
 _LENGTHS = {"string": {"min_length": "minLength", "max_length": "maxLength"}, "array": {"min_length": "minItems", "max_length": "maxItems"}}
 
 
 def keywords(schema: dict[str, Any], metadata: Sequence[Any]) -> dict[str, Any]:
-    """What the notes add to the schema of a type. Notes that are not known say nothing."""
+    """Returns the keywords that the metadata adds to a schema. Unknown metadata is ignored."""
     types = [each.get("type") for each in schema.get("anyOf", [schema]) if each.get("type") != "null"]
     kind = str(types[0]) if len(types) == 1 else ""
     decimal = kind == str(["number", "string"])
@@ -36,7 +37,7 @@ def keywords(schema: dict[str, Any], metadata: Sequence[Any]) -> dict[str, Any]:
 
 
 def _number(limit: Any) -> float | None:
-    """A limit as JSON has it. That of a Decimal may be one itself, or a text."""
+    """Converts a limit, which may be a Decimal or a string, to a JSON number."""
     if type(limit) is int:
         return limit
     try:

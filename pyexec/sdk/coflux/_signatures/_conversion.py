@@ -1,7 +1,7 @@
-"""Arguments from the command line, HTTP and the page are JSON. Here they become what the annotations say.
+"""Converts JSON arguments from the CLI, HTTP and the web UI to their annotated types.
 
-An annotation can name a type of another module only if that was imported. So this module imports none of them: each execution is forked from a process
-that has imported this one, and every library makes that slower.
+An annotation can name a type only if its module is loaded, so this module imports none of them. The
+fork server preloads it, and every library would slow down each fork.
 """
 
 from __future__ import annotations
@@ -23,9 +23,10 @@ _CONTAINERS: dict[Any, Callable[[Any], Any]] = {
 
 
 def convert(function: str, fn: Any, arguments: Sequence[Any], exact: Sequence[bool] = (), only_files: bool = False) -> list[Any]:
-    """The arguments, converted where the annotation of their parameter says how. Those that are exact came from Python and stay as they are.
+    """Converts the arguments to their annotated types. Exact ones came from Python and are kept.
 
-    With only_files, only parameters that take files are looked at: an asset becomes a File wherever it comes from.
+    With only_files, only file parameters are converted: an asset becomes a File whatever its
+    source.
     """
     fn = unwrapped(fn)
     annotations = _raw(fn)
@@ -70,7 +71,8 @@ def _value(value: Any, annotation: Any) -> Any:
     if origin in _CONTAINERS and isinstance(value, list):
         return _CONTAINERS[origin](_value(item, parts[0]) for item in value)
     if origin in (dict, collections.abc.Mapping) and isinstance(value, dict):
-        keyed: Callable[[str], Any] = parts[0] if parts[0] in (int, float) else lambda key: _value(key, parts[0])  # each key is a text
+        # JSON keys are strings.
+        keyed: Callable[[str], Any] = parts[0] if parts[0] in (int, float) else lambda key: _value(key, parts[0])
         converted = {keyed(key): _value(item, parts[1]) for key, item in value.items()}
         if len(converted) < len(value):
             raise ValueError("several of its keys mean the same")
@@ -79,7 +81,7 @@ def _value(value: Any, annotation: Any) -> Any:
 
 
 def _one_of(value: Any, kinds: Sequence[Any]) -> Any:
-    """A value that is of one of the types already stays; otherwise the first that it can become."""
+    """Keeps a value that already has one of the types, or converts it to the first that fits."""
     if type(value) in kinds:
         return value
     raised: Exception | None = None
@@ -102,7 +104,8 @@ def _instance(value: Any, kind: type[Any]) -> Any:
     if kind in _of("coflux._files", "File"):
         if _is(type(value), "coflux._assets", "Asset"):
             return sys.modules["coflux._files"].fetch(value)
-        raise ValueError("it is no file that was sent along. Give the file itself, or File(path) in Python")  # a text must not name a file of the node
+        # A string must never select a file on the node.
+        raise ValueError("it is no file that was sent along. Give the file itself, or File(path) in Python")
     if hasattr(kind, "model_validate"):  # pydantic
         return kind.model_validate(value)
     if _is(kind, "enum", "Enum"):
@@ -110,7 +113,8 @@ def _instance(value: Any, kind: type[Any]) -> Any:
     if isinstance(value, dict) and (hasattr(kind, "__dataclass_fields__") or hasattr(kind, "_fields")):
         hints = typing.get_type_hints(kind, include_extras=True)
         return kind(**{name: _value(item, hints.get(name)) for name, item in value.items()})
-    if "coflux._files" in sys.modules and (files := sys.modules["coflux._files"].fields_of(kind)):  # the other fields stay as they are
+    if "coflux._files" in sys.modules and (files := sys.modules["coflux._files"].fields_of(kind)):
+        # The other fields stay as they are.
         if isinstance(value, dict):  # a TypedDict
             return {name: _value(item, files.get(name)) for name, item in value.items()}
         if isinstance(value, (list, tuple)) and hasattr(kind, "_fields"):
@@ -133,7 +137,7 @@ def _instance(value: Any, kind: type[Any]) -> Any:
 
 
 def _of(module: str, *names: str) -> list[Any]:
-    """Types of a module, none if it was not imported."""
+    """Returns types of a module, or [] if it is not loaded."""
     imported = sys.modules.get(module)
     return [] if imported is None else [getattr(imported, name) for name in names]
 

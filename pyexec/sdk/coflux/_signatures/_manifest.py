@@ -23,7 +23,7 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
         "parameters": _parameters(target.fn),
     }
     options = target.wire()
-    if options.get("memo") is False:  # for calls; a manifest says what is on
+    if options.get("memo") is False:  # only meaningful in calls
         del options["memo"]
     described.update(options)
     if target.limits:
@@ -60,7 +60,7 @@ def _signature(fn: Any) -> inspect.Signature:
     if sys.version_info >= (3, 14):
         import annotationlib
 
-        # As they are written: evaluating annotations that name something unknown would raise.
+        # As strings, because evaluating an undefined name would raise.
         return inspect.signature(fn, annotation_format=annotationlib.Format.STRING)
     return inspect.signature(fn)
 
@@ -78,7 +78,7 @@ def _parameter(parameter: inspect.Parameter) -> dict[str, Any]:
         try:
             default = json.dumps(parameter.default, allow_nan=False, separators=(",", ":"))
         except (TypeError, ValueError):
-            optional = True  # not JSON: shown as having none, Python applies it all the same
+            optional = True  # not JSON, so it is not shown, but Python still applies it
     if parameter.annotation is not parameter.empty:
         annotation = parameter.annotation if isinstance(parameter.annotation, str) else _annotation(parameter.annotation)
     if parameter.kind is parameter.VAR_POSITIONAL:
@@ -89,12 +89,12 @@ def _parameter(parameter: inspect.Parameter) -> dict[str, Any]:
     return {**described, "optional": True} if optional else described
 
 
-# Names of modules before a name, and texts, which may look like them.
+# Matches module prefixes, and string literals so that they are skipped.
 _QUALIFIED = re.compile(r"""('[^']*'|"[^"]*")|\b(?:[A-Za-z_]\w*\.)+(?=[A-Za-z_])""")
 
 
 def _annotation(value: object) -> str:
-    """As people write it: Path, list[Path]."""
+    """Formats an annotation without module prefixes: Path, list[Path]."""
     if isinstance(value, type) and not hasattr(value, "__origin__"):
         return value.__qualname__
     return _QUALIFIED.sub(lambda found: found[1] or "", str(value))

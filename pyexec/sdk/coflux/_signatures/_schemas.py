@@ -1,7 +1,7 @@
-"""What the annotation of a parameter accepts from the command line, HTTP and the page, as a JSON Schema.
+"""Derives JSON Schemas from parameter annotations, for arguments from the CLI, HTTP and the web UI.
 
-A node refuses arguments that do not fit before a run exists. _conversion makes the others what the annotation says. Where this module
-knows no answer, everything is accepted, and the conversion decides.
+A node rejects invalid arguments before it creates a run, and _conversion converts the valid ones.
+Unknown annotations accept everything and are left to the conversion.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from coflux._signatures._annotations import _evaluated, _raw
 
 _Schema = dict[str, Any]
 
-# Longer schemas are left out: they would be kept with each version of the workflow.
+# Longer schemas are omitted, because they are stored with each version of the workflow.
 _MAX_SCHEMA_LENGTH = 4000
 
 _NUMBER = r"^\s*[-+]?((\d[\d_]*\.?[\d_]*|\.\d[\d_]*)([eE][-+]?\d+)?|[iI]nf(inity)?|[nN]a[nN])\s*$"
 
-# By name, because importing these modules takes time that most users do not need to spend.
+# By name, because these modules are slow to import and often unused.
 _KINDS: dict[str, _Schema] = {
     "builtins.bool": {"type": "boolean"},
     "builtins.int": {"type": "integer"},
@@ -50,7 +50,7 @@ _KINDS: dict[str, _Schema] = {
     "coflux._files.File": {"title": "a file", "type": "object", "properties": {"asset": {"type": "string"}}, "required": ["asset"], "additionalProperties": False},
 }  # fmt: skip
 
-# A key of an object is a text.
+# JSON object keys are strings.
 _KEYS: dict[Any, _Schema] = {
     int: {"title": "a whole number", "pattern": r"^\s*[-+]?\d[\d_]*\s*$"},
     float: {"title": "a number", "pattern": _NUMBER},
@@ -60,7 +60,7 @@ _LISTS = (list, set, frozenset, collections.abc.Sequence, collections.abc.Iterab
 
 
 def schemas(fn: Any) -> dict[str, _Schema]:
-    """The schemas of the parameters that do not take everything, by name."""
+    """Returns the non-empty schemas of the parameters, by name."""
     fn = unwrapped(fn)
     annotations, parameters = _raw(fn), Parameters(fn)
     found = {}
@@ -80,7 +80,7 @@ def schemas(fn: Any) -> dict[str, _Schema]:
 
 
 def _schema(annotation: Any) -> _Schema:
-    """An empty schema accepts everything."""
+    """Returns the schema of an annotation. An empty schema accepts everything."""
     origin, parts = typing.get_origin(annotation), typing.get_args(annotation)
     if origin is typing.Annotated:
         return _annotated(_schema(parts[0]), parts[1:])
@@ -110,7 +110,8 @@ def _schema(annotation: Any) -> _Schema:
 
 
 def _annotated(schema: _Schema, metadata: tuple[Any, ...]) -> _Schema:
-    """Models and dataclasses check their own fields, so only the notes of parameters count."""
+    """Applies Annotated metadata of a parameter. Models and dataclasses validate their own fields.
+    """
     if _in_progress or not schema or [*schema] == ["properties"]:
         return schema
     if "coflux._files" in sys.modules and (endings := sys.modules["coflux._files"].suffixes(metadata)):
@@ -119,7 +120,7 @@ def _annotated(schema: _Schema, metadata: tuple[Any, ...]) -> _Schema:
 
 
 def _with_suffixes(schema: _Schema, endings: list[str]) -> _Schema:
-    """Endings are those of each file in an alternative, a list, a tuple or a dict."""
+    """Applies the suffixes to each file in a union, list, tuple or dict."""
     if schema.get("title") == "a file":
         return {**schema, "endings": endings}
     one: _Schema = {key: _with_suffixes(schema[key], endings) for key in ("items", "additionalProperties") if schema.get(key)}
@@ -161,7 +162,7 @@ def _class(kind: type[Any]) -> _Schema:
 
 
 def _record(kind: type[Any]) -> _Schema:
-    """Of a TypedDict or NamedTuple, only the fields that take files are described."""
+    """Describes only the file fields of a TypedDict or NamedTuple."""
     fields = sys.modules["coflux._files"].fields_of(kind)
     if not fields or kind in _in_progress:
         return {}
@@ -176,7 +177,10 @@ def _record(kind: type[Any]) -> _Schema:
 
 
 def _model(kind: Any) -> _Schema:
-    """Pydantic checks its models itself. This refuses nothing: it says which numbers are decimal, so that a node keeps their digits."""
+    """Marks a model's Decimal fields, so that a node keeps their digits.
+
+    Pydantic validates the rest.
+    """
     if kind in _in_progress:
         return {}
     _in_progress.append(kind)
@@ -194,12 +198,12 @@ def _model(kind: Any) -> _Schema:
     return {"properties": found} if found else {}
 
 
-# The classes that are being described: one may contain itself.
+# The classes being described, to stop recursion.
 _in_progress: list[type[Any]] = []
 
 
 def _dataclass(kind: type[Any]) -> _Schema:
-    """An object with what the constructor takes."""
+    """Returns an object schema with the parameters of the constructor."""
     init: Any = kind.__init__
     if kind in _in_progress or type(init) is not types.FunctionType:
         return {"type": "object"}
@@ -210,7 +214,7 @@ def _dataclass(kind: type[Any]) -> _Schema:
         _in_progress.pop()
     names = [*parameters.kinds][1:]  # without self
     if _VAR_POSITIONAL in parameters.kinds.values() or _VAR_KEYWORD in parameters.kinds.values():
-        return {"type": "object"}  # one of pydantic, or with a constructor of its own
+        return {"type": "object"}  # a pydantic dataclass, or a custom constructor
     return {
         "type": "object",
         "properties": {name: found.get(name, {}) for name in names},
@@ -220,9 +224,10 @@ def _dataclass(kind: type[Any]) -> _Schema:
 
 
 def _enum(kind: type[enum.Enum]) -> _Schema:
-    """Members are given by name or by value."""
+    """Accepts members by name or by value."""
     if issubclass(kind, enum.Flag) or kind._missing_.__func__ is not enum.Enum._missing_.__func__:  # type: ignore[attr-defined]
         return {}  # other values may become members too
     accepted: list[Any] = [member.value for member in kind if type(member.value) in (bool, int, float, str)]
-    choices = [member.value if type(member.value) is str else member.name for member in kind]  # for people: each member once
+    # For display: each member once.
+    choices = [member.value if type(member.value) is str else member.name for member in kind]
     return {"enum": accepted + [name for name in kind.__members__ if name not in accepted], "choices": choices}

@@ -271,7 +271,8 @@ def _note_missing(entries: dict[bytes, _Entry], window: Mapping[bytes, object], 
 
 
 def _retire(entries: dict[bytes, _Entry], window: dict[bytes, tuple[Any, ...]], expired: float) -> list[tuple[Any, int]]:
-    """Drops the lowest entries that need no more tracking. Returns their values, with row counts."""
+    """Drops the lowest entries that need no more tracking. Returns their values, with row counts.
+    """
     digests, values = list(window), [key[0] for key in window.values()]
     tracked = sum(not entry.missing for entry in entries.values())
     end = 0

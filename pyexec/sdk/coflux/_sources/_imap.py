@@ -1,8 +1,8 @@
 """One poll of new_mail.
 
 The position is the last UID. UIDs are valid only for one UIDVALIDITY of one folder (RFC 9051,
-2.3.1.1), so the state also has a fingerprint of each mail. When the UIDs become invalid, the trigger
-reads the folder from its start, and each fingerprint excuses one mail from its run.
+2.3.1.1), so the state also has a fingerprint of each mail. When the UIDs become invalid, the
+trigger reads the folder from its start, and each fingerprint excuses one mail from its run.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ def _read(account: Account, folder: _Folder, progress: _Progress, deadline: floa
                 raise imaplib.IMAP4.error("the server did not return it")
             mail = _read_one(account, folder, progress, uid, summaries[uid])
         except (imaplib.IMAP4.error, OSError) as exc:
-            # The mail may be damaged or just deleted, or the server is in trouble. The poll ends
+            # The mail may be damaged or just deleted, or the server is failing. The poll ends
             # without an error, so that its progress and the number of attempts are committed.
             attempts = progress.failed.get(uid, 0) + 1
             progress.failed = {uid: attempts}
@@ -198,7 +198,8 @@ class _Progress:
             self.earlier.setdefault(fingerprint, []).append(moment)
 
     def claim(self, fingerprint: bytes) -> bool:
-        """Reports whether the mail was seen under an earlier UID, once for each time that it was."""
+        """Reports whether the mail was seen under an earlier UID, once for each time that it was.
+        """
         if not self.earlier.get(fingerprint):
             return False
         self.earlier[fingerprint].pop()

@@ -170,7 +170,8 @@ def _decode(part: Any) -> str:
 
 
 def _clean(text: str) -> str:
-    """Decodes the raw UTF-8 that the email package keeps as surrogates, and replaces invalid bytes."""
+    """Decodes the raw UTF-8 that the email package keeps as surrogates, and replaces invalid bytes.
+    """
     return re.sub("[\ud800-\udc7f\udd00-\udfff]", "\ufffd", text).encode("utf-8", "surrogateescape").decode("utf-8", "replace")
 
 
@@ -188,7 +189,8 @@ def parse_date(text: str) -> datetime.datetime | None:
 
 
 def raw_headers(block: bytes) -> dict[str, bytes]:
-    """Returns the headers by lowercase name, without whitespace that servers may fold differently."""
+    """Returns the headers by lowercase name, without whitespace that servers may fold differently.
+    """
     lines = re.sub(rb"\r?\n[ \t]", b" ", block).splitlines()
     pairs = (line.partition(b":") for line in lines)
     return {name.decode("latin-1").lower(): b" ".join(value.split()) for name, _, value in pairs if value.strip()}
