@@ -11,7 +11,10 @@ from typing import Any, NamedTuple, TypeAlias
 
 from coflux import _context
 
-Entries: TypeAlias = "str | Path | Sequence[str | Path] | Asset | Mapping[str, str | Path | Asset | AssetEntry] | None"
+Entries: TypeAlias = (
+    "str | Path | Sequence[str | Path] | Asset | Mapping[str, str | Path | Asset | AssetEntry] |"
+    " None"
+)
 
 
 class AssetMetadata(NamedTuple):
@@ -91,7 +94,10 @@ class Asset:
         context = _context.current()
         if self._entries is None:
             found = context.ask("get_asset", {"asset_id": self._id})["entries"]
-            self._entries = {path: AssetEntry(path, entry[0], entry[1], entry[2] or {}) for path, entry in found.items()}
+            self._entries = {
+                path: AssetEntry(path, entry[0], entry[1], entry[2] or {})
+                for path, entry in found.items()
+            }
         return self._entries
 
     def __getitem__(self, path: str) -> AssetEntry:
@@ -131,13 +137,21 @@ def asset(
     """
     context = _context.current()
     if at is not None and isinstance(entries, Mapping):
-        raise ValueError("'at' has no meaning with a dict of entries: its paths are complete or relative to the current directory")
+        raise ValueError(
+            "'at' has no meaning with a dict of entries: its paths are complete or relative to the"
+            " current directory"
+        )
     files, reused = _collect(entries, Path.cwd() if at is None else Path(at), match)
     if not files and not reused:
         raise ValueError("No files found to create asset")
-    kept: dict[str, list[Any]] = {path: [entry.blob_key, entry.size, entry.metadata] for path, entry in reused.items()}
+    kept: dict[str, list[Any]] = {
+        path: [entry.blob_key, entry.size, entry.metadata] for path, entry in reused.items()
+    }
     # Start all uploads before waiting for the first reply.
-    uploads = {path: context.start("upload_blob", {"source_path": str(file.absolute())}) for path, file in files.items()}
+    uploads = {
+        path: context.start("upload_blob", {"source_path": str(file.absolute())})
+        for path, file in files.items()
+    }
     for path, number in uploads.items():
         kept[path] = [context.finish(number)["blob_key"], files[path].stat().st_size, _type(path)]
     params: dict[str, object] = {"paths": [], "entries": dict(sorted(kept.items()))}
@@ -179,12 +193,16 @@ def _collect(
     files: dict[str, Path] = {}
     for path in entries:
         if not (base / path).is_file():
-            raise FileNotFoundError(f"{base / path} is not a file, so it cannot become part of an asset")
+            raise FileNotFoundError(
+                f"{base / path} is not a file, so it cannot become part of an asset"
+            )
         files[_inside(base, path)] = base / path
     return files, {}
 
 
-def _collect_named(entries: Mapping[str, Any], match: str | None) -> tuple[dict[str, Path], dict[str, AssetEntry]]:
+def _collect_named(
+    entries: Mapping[str, Any], match: str | None
+) -> tuple[dict[str, Path], dict[str, AssetEntry]]:
     files: dict[str, Path] = {}
     reused: dict[str, AssetEntry] = {}
     for key, value in entries.items():
@@ -199,10 +217,14 @@ def _collect_named(entries: Mapping[str, Any], match: str | None) -> tuple[dict[
             reused[path] = value._replace(path=path)
         elif isinstance(value, (str, Path)):
             if not Path(value).is_file():
-                raise FileNotFoundError(f"{Path(value).absolute()} is not a file, so it cannot become part of an asset")
+                raise FileNotFoundError(
+                    f"{Path(value).absolute()} is not a file, so it cannot become part of an asset"
+                )
             files[path] = Path(value)
         else:
-            raise TypeError(f"an entry of an asset is a path, an Asset or an AssetEntry, not {value!r}")
+            raise TypeError(
+                f"an entry of an asset is a path, an Asset or an AssetEntry, not {value!r}"
+            )
     return files, reused
 
 
@@ -216,7 +238,9 @@ def _checked(path: str) -> str:
     """Normalizes a path, and raises ValueError if it escapes the asset."""
     plain = PurePosixPath(path)
     if plain.is_absolute() or ".." in plain.parts or str(plain) == ".":
-        raise ValueError(f"{path!r} is not a path in an asset: it must be relative and must not lead out of it")
+        raise ValueError(
+            f"{path!r} is not a path in an asset: it must be relative and must not lead out of it"
+        )
     return str(plain)
 
 

@@ -17,9 +17,15 @@ def passes_to_asyncio(frame: FrameType) -> bool:
     import dis
 
     code = [each for each in dis.get_instructions(frame.f_code) if each.opname != "CACHE"]
-    call = next((place for place, each in enumerate(code) if each.offset == frame.f_lasti), len(code))
+    call = next(
+        (place for place, each in enumerate(code) if each.offset == frame.f_lasti), len(code)
+    )
     # Other arguments.
-    after = (each.opname for each in code[call + 1 :] if not each.opname.startswith(("LOAD_", "KW_NAMES", "PRECALL")))
+    after = (
+        each.opname
+        for each in code[call + 1 :]
+        if not each.opname.startswith(("LOAD_", "KW_NAMES", "PRECALL"))
+    )
     if not next(after, "").startswith("CALL"):
         return False
     pushed = 0
@@ -39,7 +45,11 @@ def _loaded(frame: FrameType, code: list[Instruction]) -> Any:
         if last.opname in ("LOAD_ATTR", "LOAD_METHOD"):
             attributes.append(last.argval)
         elif last.opname != "PUSH_NULL":
-            found = {**frame.f_globals, **frame.f_locals}.get(last.argval) if isinstance(last.argval, str) else None
+            found = (
+                {**frame.f_globals, **frame.f_locals}.get(last.argval)
+                if isinstance(last.argval, str)
+                else None
+            )
             while attributes:
                 found = getattr(found, attributes.pop(), None)
             return found

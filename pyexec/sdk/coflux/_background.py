@@ -41,11 +41,17 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
                 os.killpg(process.pid, signal.SIGTERM)
 
     signal.signal(signal.SIGTERM, end)
-    process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True, **options)
+    process = subprocess.Popen(
+        command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True, **options
+    )
     if cancelled.is_set():
         # The signal may have arrived while the command was starting.
         end()
-    copies = [(_Copy(output, target), output) for output, target in ((process.stdout, 1), (process.stderr, 2)) if output is not None]
+    copies = [
+        (_Copy(output, target), output)
+        for output, target in ((process.stdout, 1), (process.stderr, 2))
+        if output is not None
+    ]
     status = process.wait()
     if cancelled.is_set():
         return status, ""
@@ -56,21 +62,35 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
             copying.join(1)
         # Without a reader, the next write would kill them with SIGPIPE.
         if copying.is_alive():
-            reader = subprocess.Popen(["/bin/cat"], stdin=output, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
+            reader = subprocess.Popen(
+                ["/bin/cat"],
+                stdin=output,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
+                start_new_session=True,
+            )
             readers.add(reader.pid)
-    last = copies[-1][0].tail.decode(errors="replace").strip().rpartition("\n")[2].rpartition("\r")[2]
+    last = (
+        copies[-1][0].tail.decode(errors="replace").strip().rpartition("\n")[2].rpartition("\r")[2]
+    )
     names = ", ".join(name for pid, name in _marked_processes(mark).items() if pid not in readers)
     if resource.getrlimit(resource.RLIMIT_DATA)[0] != resource.RLIM_INFINITY:
         # They are in a cgroup that is removed with the execution.
         if names:
-            print("ended in the background, because the node limits the memory of executions:", names)
+            print(
+                "ended in the background, because the node limits the memory of executions:", names
+            )
         return status, last
     if names:
         print("still running in the background:", names)
     for _ in range(100):  # they may spawn more meanwhile
         for pid in (left := _marked_processes(mark)):
             with contextlib.suppress(OSError):
-                resource.prlimit(pid, _RLIMIT_LOCKS, (mark & ~_EXECUTION_MASK, resource.prlimit(pid, _RLIMIT_LOCKS)[1]))
+                resource.prlimit(
+                    pid,
+                    _RLIMIT_LOCKS,
+                    (mark & ~_EXECUTION_MASK, resource.prlimit(pid, _RLIMIT_LOCKS)[1]),
+                )
         if not left:
             break
     return status, last

@@ -114,11 +114,15 @@ class Channel:
         self.until(lambda: number in self._replies)
         reply = self._replies.pop(number)
         if reply.get("error"):
-            raise RequestFailed(reply["error"].get("code", "error"), reply["error"].get("message", ""))
+            raise RequestFailed(
+                reply["error"].get("code", "error"), reply["error"].get("message", "")
+            )
         return reply.get("result")
 
     def on_reply(self, number: int, callback: Callable[[], None]) -> None:
-        """Calls callback, on any thread, once wait(number) would not block. Event loops use this.
+        """Calls callback, on any thread, once wait(number) would not block.
+
+        Event loops use this.
         """
         with self._state:
             now = number in self._replies

@@ -42,7 +42,10 @@ class Checkpoint(Generic[T]):
         if not isinstance(name, str):
             raise TypeError(f"the name of a checkpoint is a string, not {type(name).__name__}")
         if not name or name.startswith("_"):
-            raise ValueError(f"{name!r} cannot be the name of a checkpoint: it needs at least one character and must not begin with '_'")
+            raise ValueError(
+                f"{name!r} cannot be the name of a checkpoint: it needs at least one character and"
+                " must not begin with '_'"
+            )
         self._name = name
         self._default = default
         _history.uses_checkpoints = True
@@ -104,7 +107,10 @@ class Checkpoint(Generic[T]):
         return f"Checkpoint({self._name!r})"
 
     def __reduce__(self) -> NoReturn:
-        raise TypeError(f"{self!r} belongs to the function that uses it and cannot be passed on. Pass on its get()")
+        raise TypeError(
+            f"{self!r} belongs to the function that uses it and cannot be passed on. Pass on its"
+            " get()"
+        )
 
 
 def flush() -> None:
@@ -164,7 +170,10 @@ class Cursor:
         if self._end():
             self.done += 1
             history = self._context.history
-            self.send({self._name: self._context.serialize(self.done)}, None if history is None else history.get_iterations().finish(self._events))
+            self.send(
+                {self._name: self._context.serialize(self.done)},
+                None if history is None else history.get_iterations().finish(self._events),
+            )
             self._context.checkpoints[self._name] = _Decoded(self.done)
 
     def drop(self) -> None:
@@ -192,7 +201,9 @@ class Cursor:
         self._before.setdefault(name, values.get(name))
         self._changes[name] = sent
 
-    def send(self, more: dict[str, dict[str, object] | None], done: list[dict[str, Any]] | None = None) -> None:
+    def send(
+        self, more: dict[str, dict[str, object] | None], done: list[dict[str, Any]] | None = None
+    ) -> None:
         _send({**self._changes, **more}, done)
         self._changes, self._before = {}, {}
 
@@ -200,7 +211,13 @@ class Cursor:
 _active_cursors: dict[int, list[Cursor]] = {}  # by thread, the innermost loop last
 
 
-def _change(values: dict[str, Any], name: str, sent: dict[str, object] | None, value: object, default: object) -> None:
+def _change(
+    values: dict[str, Any],
+    name: str,
+    sent: dict[str, object] | None,
+    value: object,
+    default: object,
+) -> None:
     """Sends a change, or buffers it in the enclosing stream loop. sent is None for a reset."""
     cursors, history = _active_cursors.get(get_ident()), _context.current().history
     if cursors and cursors[-1].belongs():
@@ -208,13 +225,23 @@ def _change(values: dict[str, Any], name: str, sent: dict[str, object] | None, v
     elif history is None:
         _send({name: sent})
     elif not history.rewinds(name, lambda: _is_same(value, default)):
-        history.write(name, {"reset": [name]} if sent is None else {"set": {name: sent}}, lambda: _is_same(_read(values, name, default), value))
+        history.write(
+            name,
+            {"reset": [name]} if sent is None else {"set": {name: sent}},
+            lambda: _is_same(_read(values, name, default), value),
+        )
 
 
 def resend(names: set[str]) -> None:
     """Stores checkpoints that were kept in memory only."""
     context = _context.current()
-    _send({name: context.serialize(_read(context.checkpoints, name, None)) for name in names if name in context.checkpoints})
+    _send(
+        {
+            name: context.serialize(_read(context.checkpoints, name, None))
+            for name in names
+            if name in context.checkpoints
+        }
+    )
 
 
 def _is_same(old: object, new: object) -> bool:
@@ -224,7 +251,9 @@ def _is_same(old: object, new: object) -> bool:
         return False
 
 
-def _send(changes: dict[str, dict[str, object] | None], done: list[dict[str, Any]] | None = None) -> None:
+def _send(
+    changes: dict[str, dict[str, object] | None], done: list[dict[str, Any]] | None = None
+) -> None:
     """Sends changes. done has the history records that must be committed with them."""
     params: dict[str, object] = {}
     if given := {name: sent for name, sent in changes.items() if sent is not None}:
@@ -252,9 +281,14 @@ def _values() -> dict[str, Any]:
     context = _context.entered()
     if context is not None:
         if not _context.active():
-            raise RuntimeError("checkpoints can only be used in the process of the execution, not in one that it has forked")
+            raise RuntimeError(
+                "checkpoints can only be used in the process of the execution, not in one that it"
+                " has forked"
+            )
         if not context.is_connected():
-            raise RuntimeError("the execution has its result, so its checkpoints cannot change any more")
+            raise RuntimeError(
+                "the execution has its result, so its checkpoints cannot change any more"
+            )
         context.require_own_step()
         return context.checkpoints
     found = _context.local().checkpoints.get(None)

@@ -19,7 +19,9 @@ if TYPE_CHECKING:
 group_id: contextvars.ContextVar[int | None] = contextvars.ContextVar("coflux_group", default=None)
 
 # How long a wait may take before the execution is suspended. None means forever.
-suspense_timeout_ms: contextvars.ContextVar[int | None] = contextvars.ContextVar("coflux_patience", default=None)
+suspense_timeout_ms: contextvars.ContextVar[int | None] = contextvars.ContextVar(
+    "coflux_patience", default=None
+)
 
 _current: Context | None = None
 _load_local: Callable[[], Local] | None = None

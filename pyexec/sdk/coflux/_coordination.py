@@ -111,7 +111,9 @@ def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, 
     elif (history := _context.current().history) is not None:
         winner = history.select(keys, _context.suspense_timeout_ms.get(), cancel_remaining)
     else:
-        found = _context.current().select(keys, _context.suspense_timeout_ms.get(), True, cancel_remaining)
+        found = _context.current().select(
+            keys, _context.suspense_timeout_ms.get(), True, cancel_remaining
+        )
         winner = None if found is None else found[0]
     if winner is None:
         raise TimeoutError("the wait ended without an outcome")

@@ -51,13 +51,18 @@ def _optional_parentheses(configured: Callable[O, Decorator]) -> Decorators[O]:
     return decorator  # type: ignore[return-value]
 
 
-_NO_CALLER = "same_node is for tasks: a workflow may be submitted, and then it has no caller on whose node it could run"
+_NO_CALLER = (
+    "same_node is for tasks: a workflow may be submitted, and then it has no caller on whose node"
+    " it could run"
+)
 
 # Advice for options of other workflow engines.
 _FOREIGN_OPTIONS = {
     "retry_delay_seconds": "write retries=Retries(3, backoff=(10, 10))",
     "log_prints": "leave it out, as all that is printed is in the log",
-    "cache_policy": "write cache=True, or cache=Cache(code=True) to forget results when the code changes",
+    "cache_policy": (
+        "write cache=True, or cache=Cache(code=True) to forget results when the code changes"
+    ),
     "description": "write a docstring",
 }
 
@@ -149,10 +154,32 @@ def task(
         new item, for example `Streams(buffer=50)`.
     """
     options = dict(
-        wait=wait, cache=cache, retries=retries, recurrent=recurrent, defer=defer, delay=delay, memo=memo,
-        requires=requires, same_node=same_node, timeout=timeout, restart=restart, lease=lease, streams=streams,
-    )  # fmt: skip
-    return _decorator("task", name, None, options, limits, linger, secrets, shared=(concurrency, rate), needs=needs, reuse=reuse_process)
+        wait=wait,
+        cache=cache,
+        retries=retries,
+        recurrent=recurrent,
+        defer=defer,
+        delay=delay,
+        memo=memo,
+        requires=requires,
+        same_node=same_node,
+        timeout=timeout,
+        restart=restart,
+        lease=lease,
+        streams=streams,
+    )
+    return _decorator(
+        "task",
+        name,
+        None,
+        options,
+        limits,
+        linger,
+        secrets,
+        shared=(concurrency, rate),
+        needs=needs,
+        reuse=reuse_process,
+    )
 
 
 @_optional_parentheses
@@ -266,9 +293,20 @@ def workflow(
     if strict and not durable:
         raise TypeError("strict=True checks the replay of a durable workflow: add durable=True")
     options = dict(
-        wait=wait, cache=cache, retries=retries, recurrent=recurrent, defer=defer, delay=delay, memo=memo,
-        requires=requires, timeout=timeout, durable=durable, lease=lease, priority=priority, streams=streams,
-    )  # fmt: skip
+        wait=wait,
+        cache=cache,
+        retries=retries,
+        recurrent=recurrent,
+        defer=defer,
+        delay=delay,
+        memo=memo,
+        requires=requires,
+        timeout=timeout,
+        durable=durable,
+        lease=lease,
+        priority=priority,
+        streams=streams,
+    )
     expected: dict[str, object] = {}
     if on is not None:
         from coflux import _triggers
@@ -277,9 +315,26 @@ def workflow(
             expected = _schedules.calendar_settings(timezone, calendar, free_day)
             if schedule is None and every is None:
                 timezone = calendar = free_day = None
-    plan = _schedules.parse(schedule, every, timezone, overlap, catch_up, jitter, calendar=calendar, free_day=free_day)
+    plan = _schedules.parse(
+        schedule, every, timezone, overlap, catch_up, jitter, calendar=calendar, free_day=free_day
+    )
     watched = (late_after, deadline, on_failure)
-    decorator = _decorator("workflow", name, None, options, limits, linger, secrets, plan, (concurrency, rate), watched, needs, reuse_process, share, strict)
+    decorator = _decorator(
+        "workflow",
+        name,
+        None,
+        options,
+        limits,
+        linger,
+        secrets,
+        plan,
+        (concurrency, rate),
+        watched,
+        needs,
+        reuse_process,
+        share,
+        strict,
+    )
     return decorator if on is None else _triggers.started_by(on, decorator, expected)
 
 
@@ -324,9 +379,16 @@ def stub(
     if same_node and type == "workflow":
         raise TypeError(_NO_CALLER)
     options = dict(
-        wait=wait, cache=cache, retries=retries, recurrent=recurrent, defer=defer, delay=delay, memo=memo,
-        restart=restart, same_node=same_node,
-    )  # fmt: skip
+        wait=wait,
+        cache=cache,
+        retries=retries,
+        recurrent=recurrent,
+        defer=defer,
+        delay=delay,
+        memo=memo,
+        restart=restart,
+        same_node=same_node,
+    )
     return _decorator(type, name, module, options)
 
 
@@ -357,9 +419,16 @@ def _decorator(
     def decorate(fn: Any) -> Any:
         target: Target[..., Any] = Target(fn, kind, name, module, options)
         target.limits, target.linger, target.secrets = bounds, seconds, variables
-        target.needs, target.reuse, target.share, target.strict = resources, calls, groups, bool(strict)
+        target.needs, target.reuse, target.share, target.strict = (
+            resources,
+            calls,
+            groups,
+            bool(strict),
+        )
         target.schedule, target.watch = schedule, _schedules.watch(*watched, target.module)
-        target.shared = [] if target.refusal else _limits.shared(*shared, target.parameters, target.name)
+        target.shared = (
+            [] if target.refusal else _limits.shared(*shared, target.parameters, target.name)
+        )
         return target
 
     return decorate

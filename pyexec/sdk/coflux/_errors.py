@@ -1,7 +1,7 @@
 """The exceptions that a failed wait raises.
 
 Exception
- +-- ExecutionError            the callee raised; of the exception's own class too, where that can be imported
+ +-- ExecutionError            the callee raised; also of the exception's class, if importable
  +-- ExecutionTerminated       the callee ended without a value or an error of its own
  |    +-- ExecutionCancelled
  |    +-- ExecutionTimeout
@@ -47,7 +47,8 @@ class ExecutionError(Exception):
 
 
 class ExecutionTerminated(Exception):
-    """The execution that was waited for ended without a value and without an exception of its own.
+    """The execution that was waited for ended without a value and without an
+    exception of its own.
     """
 
 
@@ -144,7 +145,11 @@ def resolve(error_type: str) -> type[BaseException] | None:
         found: object = sys.modules[name]
         for part in parts[cut:]:
             found = getattr(found, part, None)
-        if isinstance(found, type) and issubclass(found, BaseException) and found not in (Exception, BaseException):
+        if (
+            isinstance(found, type)
+            and issubclass(found, BaseException)
+            and found not in (Exception, BaseException)
+        ):
             return found
         return None
     return None

@@ -23,7 +23,9 @@ def reduced(exc: BaseException) -> tuple[Any, ...]:
     return _revived, (kind, arguments, state)  # for frozen classes
 
 
-def _revived(kind: type[BaseException], arguments: tuple[Any, ...], attributes: dict[str, Any]) -> BaseException:
+def _revived(
+    kind: type[BaseException], arguments: tuple[Any, ...], attributes: dict[str, Any]
+) -> BaseException:
     made = revive(kind, arguments, attributes)
     if made is None:
         raise TypeError(f"{kind.__qualname__} cannot be made of {arguments!r}")
@@ -40,7 +42,12 @@ def _picklable_parts(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any
     state = {name: value for name, value in attributes.items() if _is_picklable(value)}
     if exc.__cause__ is not None:
         state["__cause__"] = exc.__cause__
-    return tuple(value if _is_picklable(value) else _truncate(repr(value), 200) for value in arguments), state
+    return (
+        tuple(
+            value if _is_picklable(value) else _truncate(repr(value), 200) for value in arguments
+        ),
+        state,
+    )
 
 
 def _is_picklable(value: Any) -> bool:
@@ -63,10 +70,16 @@ def _truncate(value: Any, limit: int) -> Any:
     if len(value) <= limit:
         return value
     gap = f" ... ({len(value) - limit} left out) ... "
-    return value[: limit // 2] + (gap if isinstance(value, str) else gap.encode()) + value[-limit // 2 :]
+    return (
+        value[: limit // 2]
+        + (gap if isinstance(value, str) else gap.encode())
+        + value[-limit // 2 :]
+    )
 
 
-def revive(kind: type[BaseException], arguments: tuple[Any, ...], attributes: dict[str, Any]) -> BaseException | None:
+def revive(
+    kind: type[BaseException], arguments: tuple[Any, ...], attributes: dict[str, Any]
+) -> BaseException | None:
     """Creates an exception without calling its __init__, whose signature may differ from args."""
     built_in: Any = _builtin_base(kind)
     try:
@@ -98,7 +111,11 @@ def _new(built_in: Any, kind: type[BaseException], arguments: tuple[Any, ...]) -
 def _builtin_base(kind: type) -> Any:
     """Returns the built-in base class that stores the exception's contents."""
     for base in kind.__mro__:
-        if base.__module__ == "builtins" and issubclass(base, BaseException) and "_coflux_original" not in vars(base):
+        if (
+            base.__module__ == "builtins"
+            and issubclass(base, BaseException)
+            and "_coflux_original" not in vars(base)
+        ):
             if base is not Exception:  # it may precede a more specific base
                 return base
     return BaseException

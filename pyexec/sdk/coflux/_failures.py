@@ -1,4 +1,5 @@
-"""Transfers exceptions, with their state, from the process that raised them to the one that waits.
+"""Transfers exceptions, with their state, from the process that raised them to the
+one that waits.
 """
 
 from __future__ import annotations
@@ -11,7 +12,14 @@ from types import FunctionType
 from typing import Any
 
 from coflux import _errors
-from coflux._exception_state import _builtin_base, _truncate, _picklable_parts, parts, reduced, revive
+from coflux._exception_state import (
+    _builtin_base,
+    _truncate,
+    _picklable_parts,
+    parts,
+    reduced,
+    revive,
+)
 from coflux._exception_state import _revived as _revived
 
 # Pickle writes a repeated string differently if it is the same object, and keys hash the pickle.
@@ -42,7 +50,9 @@ class RemoteTraceback(Exception):
         self.text = text
 
     def __str__(self) -> str:
-        return "\n" + self.text.replace('  File "", line 0, in \n    ', "").replace('  File "", line 0, in ', "in ")
+        return "\n" + self.text.replace('  File "", line 0, in \n    ', "").replace(
+            '  File "", line 0, in ', "in "
+        )
 
 
 def attach_remote_traceback(exc: BaseException, traceback: str) -> None:
@@ -96,11 +106,15 @@ class _LenientPickler(Pickler):
 
 def _has_reducer(kind: Any) -> bool:
     """Reports whether the class customizes pickling."""
-    return kind.__reduce_ex__ is not object.__reduce_ex__ or kind.__reduce__ is not _builtin_base(kind).__reduce__
+    return (
+        kind.__reduce_ex__ is not object.__reduce_ex__
+        or kind.__reduce__ is not _builtin_base(kind).__reduce__
+    )
 
 
 def is_native(kind: type) -> bool:
-    """Reports whether only native code can instantiate the class, like pydantic's ValidationError.
+    """Reports whether only native code can instantiate the class, like pydantic's
+    ValidationError.
     """
     maker = getattr(kind.__new__, "__self__", None)
     return maker is not None and maker.__module__ != "builtins" and _has_reducer(kind)
@@ -114,7 +128,8 @@ def text(exc: BaseException) -> str:
 
 
 def pack(exc: BaseException) -> str:
-    """Encodes the arguments and attributes of an exception, as far as they are picklable and fit.
+    """Encodes the arguments and attributes of an exception, as far as they are
+    picklable and fit.
     """
     if is_native(type(exc)):
         return _encode(((_Shortened(exc),), {}))
@@ -140,8 +155,16 @@ def pack(exc: BaseException) -> str:
 
 
 def _bases(kind: type) -> list[str]:
-    bases = [base for base in kind.__mro__[1:] if not base.__module__.startswith("coflux.") and issubclass(base, Exception)]
-    return [f"{base.__module__}.{base.__qualname__}" for base in bases if "<locals>" not in base.__qualname__]
+    bases = [
+        base
+        for base in kind.__mro__[1:]
+        if not base.__module__.startswith("coflux.") and issubclass(base, Exception)
+    ]
+    return [
+        f"{base.__module__}.{base.__qualname__}"
+        for base in bases
+        if "<locals>" not in base.__qualname__
+    ]
 
 
 def _encode(contents: tuple[tuple[Any, ...], dict[str, Any]]) -> str:
@@ -192,7 +215,9 @@ def _dumps(value: Any) -> bytes:
     return out.getvalue()
 
 
-def _nested(error_type: str, message: str, arguments: tuple[Any, ...], attributes: dict[str, Any]) -> BaseException:
+def _nested(
+    error_type: str, message: str, arguments: tuple[Any, ...], attributes: dict[str, Any]
+) -> BaseException:
     kind = _errors.resolve(error_type)
     made = None if kind is None else revive(kind, arguments, attributes)
     return made or _errors.ExecutionError(error_type, message)
@@ -236,13 +261,21 @@ _classes: dict[str, type[BaseException] | None] = {}
 
 
 def rebuild(
-    error_type: str, error_message: str, packed: str | None = None, traceback: str = "", where: str = ""
+    error_type: str,
+    error_message: str,
+    packed: str | None = None,
+    traceback: str = "",
+    where: str = "",
 ) -> BaseException:
     """Rebuilds a remote error, catchable as its own class and, if possible, as ExecutionError."""
-    exc = _rebuild_typed(error_type, error_message, packed) or _errors.ExecutionError(error_type, error_message)
+    exc = _rebuild_typed(error_type, error_message, packed) or _errors.ExecutionError(
+        error_type, error_message
+    )
     if traceback or where:
         place = f'  File "", line 0, in {where}\n' if where else ""
-        attach_remote_traceback(exc, place + traceback.removeprefix("Traceback (most recent call last):\n"))
+        attach_remote_traceback(
+            exc, place + traceback.removeprefix("Traceback (most recent call last):\n")
+        )
     return exc
 
 
@@ -285,8 +318,11 @@ def _combine(error_type: str, original: type[BaseException]) -> type[BaseExcepti
         "error_type": error_type,
         "error_message": _Message(),
     }
-    meta: Any = _ProxyMeta if type(original) is type else type("_Twin", (_ProxyMeta, type(original)), {})
+    meta: Any = (
+        _ProxyMeta if type(original) is type else type("_Twin", (_ProxyMeta, type(original)), {})
+    )
     try:
-        return meta.__new__(meta, error_type.rpartition(".")[2], (_errors.ExecutionError, original), body)  # type: ignore[no-any-return]
+        name, bases = error_type.rpartition(".")[2], (_errors.ExecutionError, original)
+        return meta.__new__(meta, name, bases, body)  # type: ignore[no-any-return]
     except TypeError:
         return None

@@ -1,4 +1,6 @@
-"""File: a single file as an argument or result. It is transferred as an asset and used as a path.
+"""File: a single file as an argument or result.
+
+It is transferred as an asset and used as a path.
 """
 
 from __future__ import annotations
@@ -45,7 +47,9 @@ class File(_Path):
         """Where `new_files` has found the file: a `Path`, or a string such as "s3://bucket/a.csv".
         None for a file from anywhere else.
         """
-        return _Path(self._origin) if self._origin and self._origin.startswith("/") else self._origin
+        return (
+            _Path(self._origin) if self._origin and self._origin.startswith("/") else self._origin
+        )
 
     if sys.version_info >= (3, 12):
 
@@ -96,7 +100,9 @@ class File(_Path):
 
 
 # The function that uploads a file, while a value is being serialized.
-uploader: contextvars.ContextVar[Callable[[pathlib.Path], Asset] | None] = contextvars.ContextVar("keeper", default=None)
+uploader: contextvars.ContextVar[Callable[[pathlib.Path], Asset] | None] = contextvars.ContextVar(
+    "keeper", default=None
+)
 
 
 def _upload(path: pathlib.Path) -> Asset:
@@ -116,7 +122,9 @@ def uploading(upload: Callable[[pathlib.Path], Asset] = _upload) -> Iterator[Non
 def to_asset(file: File) -> Asset:
     """Returns an asset with the file's current content."""
     if not file.is_file():
-        raise FileNotFoundError(f"{file.absolute()} is not a file, so it cannot be passed on as a File")
+        raise FileNotFoundError(
+            f"{file.absolute()} is not a file, so it cannot be passed on as a File"
+        )
     upload, now = uploader.get() or _upload, _state(file)
     if file._kept is not None and file._kept[1] == now and upload is _upload:
         return file._kept[0]
@@ -136,7 +144,9 @@ def fetch(source: Asset) -> File:
     if source.metadata.total_count != 1:
         raise ValueError(f"the asset has {source.metadata.total_count} files, and a File is one")
     entry = source.entries[0]
-    directory = tempfile.mkdtemp(prefix=FILE_PREFIX, dir=None if _context.active() else _local_directory().name)
+    directory = tempfile.mkdtemp(
+        prefix=FILE_PREFIX, dir=None if _context.active() else _local_directory().name
+    )
     file = File(entry._replace(path=entry.path.rpartition("/")[2]).restore(at=directory))
     file._origin = source._origin
     if entry.path == file.name:
@@ -145,7 +155,9 @@ def fetch(source: Asset) -> File:
         file._kept = source, _state(file)
     if _context.active():
         received = _state(file)
-        _context.current().paths.add_file(str(file), source.id, lambda: file.is_file() and _state(file) == received)
+        _context.current().paths.add_file(
+            str(file), source.id, lambda: file.is_file() and _state(file) == received
+        )
     return file
 
 
@@ -175,7 +187,9 @@ def _hints(kind: type) -> dict[str, Any]:
     """Returns the field annotations of a TypedDict, NamedTuple or dataclass, and {} for other
     classes.
     """
-    if not any(hasattr(kind, mark) for mark in ("__required_keys__", "_fields", "__dataclass_fields__")):
+    if not any(
+        hasattr(kind, mark) for mark in ("__required_keys__", "_fields", "__dataclass_fields__")
+    ):
         return {}
     found = {}
     for base in reversed(kind.__mro__):
@@ -183,8 +197,14 @@ def _hints(kind: type) -> dict[str, Any]:
         for name, hint in getattr(base, "__annotations__", {}).items():
             # One at a time, because some may use names that only type checkers see.
             with contextlib.suppress(Exception):
-                hint = typing.get_type_hints(types.SimpleNamespace(__annotations__={name: hint}), names, include_extras=True)[name]
-            while getattr(typing.get_origin(hint), "_name", "") in ("Required", "NotRequired", "ReadOnly"):
+                hint = typing.get_type_hints(
+                    types.SimpleNamespace(__annotations__={name: hint}), names, include_extras=True
+                )[name]
+            while getattr(typing.get_origin(hint), "_name", "") in (
+                "Required",
+                "NotRequired",
+                "ReadOnly",
+            ):
                 hint = typing.get_args(hint)[0]
             found[name] = hint
     return found

@@ -16,7 +16,10 @@ def reduced(fn: FunctionType) -> tuple[Any, ...] | None:
     if _importable(fn):
         return None
     if fn.__module__ in (None, "__main__"):
-        raise TypeError(f"the function {fn.__qualname__} is in a script, and other processes cannot import that: define it in a module")
+        raise TypeError(
+            f"the function {fn.__qualname__} is in a script, and other processes cannot import"
+            " that: define it in a module"
+        )
     names = fn.__module__, fn.__qualname__, len(fn.__closure__ or ())
     state = (
         [cell.cell_contents for cell in fn.__closure__ or ()],
@@ -42,13 +45,20 @@ def _importable(fn: FunctionType) -> bool:
     return found is fn
 
 
-def _made(version: tuple[int, int], code: bytes, module: str, name: str, cells: int) -> FunctionType:
+def _made(
+    version: tuple[int, int], code: bytes, module: str, name: str, cells: int
+) -> FunctionType:
     if version != sys.version_info[:2]:
         there, here = (".".join(map(str, numbers)) for numbers in (version, sys.version_info[:2]))
-        raise ValueError(f"the function {name} comes from Python {there}, and here is Python {here}: define it with def at the top level of a module")
+        raise ValueError(
+            f"the function {name} comes from Python {there}, and here is Python {here}: define it"
+            " with def at the top level of a module"
+        )
     __import__(module)
     loaded: CodeType = marshal.loads(code)
-    fn = FunctionType(loaded, vars(sys.modules[module]), closure=tuple(CellType() for _ in range(cells)))
+    fn = FunctionType(
+        loaded, vars(sys.modules[module]), closure=tuple(CellType() for _ in range(cells))
+    )
     fn.__qualname__ = name
     return fn
 

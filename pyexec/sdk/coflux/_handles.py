@@ -53,7 +53,9 @@ class Handle(Generic[T_co]):
 
         with _event_order.waiting() as wait:
             await self._submitted()
-            found = await _context.current().outcome(self._key, _context.suspense_timeout_ms.get(), wait)
+            found = await _context.current().outcome(
+                self._key, _context.suspense_timeout_ms.get(), wait
+            )
         if found is None:
             raise TimeoutError("the wait ended without an outcome")
         return self._value(found)
@@ -102,11 +104,16 @@ class Handle(Generic[T_co]):
     @property
     def _condition(self) -> NoReturn:
         """Raises a helpful error when concurrent.futures.wait or as_completed gets a handle."""
-        raise TypeError("concurrent.futures waits for its own futures alone: use coflux.select(handles) for handles, or asyncio.as_completed")
+        raise TypeError(
+            "concurrent.futures waits for its own futures alone: use coflux.select(handles) for"
+            " handles, or asyncio.as_completed"
+        )
 
     def add_done_callback(self, fn: object, *, context: object = None) -> NoReturn:
         """Raises a helpful error when asyncio.wait gets a handle."""
-        raise TypeError("asyncio.wait takes tasks: give it asyncio.ensure_future(handle) for each handle")
+        raise TypeError(
+            "asyncio.wait takes tasks: give it asyncio.ensure_future(handle) for each handle"
+        )
 
     def __eq__(self, other: object) -> bool:
         if self is other:
@@ -124,18 +131,25 @@ class Handle(Generic[T_co]):
         def __getattr__(self, name):
             if name.startswith("_"):  # libraries probe for these
                 raise AttributeError(name)
-            raise AttributeError(f"{self!r} is a handle, not the value itself: call its result() and take {name!r} from that")
+            raise AttributeError(
+                f"{self!r} is a handle, not the value itself: call its result() and take {name!r}"
+                " from that"
+            )
 
 
 def _not_a_value(self: Handle[Any], *_: object) -> NoReturn:
-    raise TypeError(f"{self!r} is a handle, not the value itself: call its result(), for example [each.result() for each in handles]")
+    raise TypeError(
+        f"{self!r} is a handle, not the value itself: call its result(), for example [each.result()"
+        " for each in handles]"
+    )
 
 
 # Raise a helpful error when a handle is used as a value. Type checkers already reject that, so it
 # is hidden from them.
 for _operation in (
-    "add radd sub rsub mul rmul truediv rtruediv floordiv rfloordiv mod rmod pow rpow matmul rmatmul and rand or ror xor rxor"
-    " neg abs round int float index lt le gt ge len iter getitem setitem contains"
+    "add radd sub rsub mul rmul truediv rtruediv floordiv rfloordiv mod rmod pow rpow matmul"
+    " rmatmul and rand or ror xor rxor neg abs round int float index lt le gt ge len iter getitem"
+    " setitem contains"
 ).split():
     setattr(Handle, f"__{_operation}__", _not_a_value)
 
@@ -146,7 +160,12 @@ class Execution(Handle[T_co]):
     _kind = "execution"
 
     def __init__(
-        self, execution_id: str | None, module: str, target: str, *, _submission: Submission | None = None
+        self,
+        execution_id: str | None,
+        module: str,
+        target: str,
+        *,
+        _submission: Submission | None = None,
     ) -> None:
         self._id = execution_id
         self._submission = _submission
@@ -252,7 +271,8 @@ def keys(handles: Sequence[Handle[Any]]) -> list[tuple[str, str]]:
 
 
 def retype(fn: Any, arguments: list[Any]) -> list[Any]:
-    """Restores the type arguments of Input handles from the annotations: the wire format has none.
+    """Restores the type arguments of Input handles from the annotations: the wire
+    format has none.
     """
     if any(type(argument) is Input for argument in arguments):
         from coflux._signatures import _annotations
@@ -271,7 +291,11 @@ def _exception(outcome: dict[str, Any]) -> BaseException:
         from coflux import _failures
 
         return _failures.rebuild(
-            error.get("type") or "", error.get("message") or "", error.get("exact"), error.get("traceback") or "", error.get("where") or ""
+            error.get("type") or "",
+            error.get("message") or "",
+            error.get("exact"),
+            error.get("traceback") or "",
+            error.get("where") or "",
         )
     if status in _errors.BY_STATUS:
         return _errors.terminated(status, (outcome.get("error") or {}).get("message"))

@@ -36,7 +36,9 @@ def _build() -> Functions:
     from _json import encode_basestring, encode_basestring_ascii, make_encoder, make_scanner
 
     plain = make_encoder(None, _refuse, encode_basestring, None, ":", ",", False, False, False)
-    ascii_only = make_encoder(None, _refuse, encode_basestring_ascii, None, ":", ",", False, False, False)
+    ascii_only = make_encoder(
+        None, _refuse, encode_basestring_ascii, None, ":", ",", False, False, False
+    )
     scan = make_scanner(_Scan)  # type: ignore[arg-type]
 
     def dumps(value: object) -> bytes:
@@ -57,7 +59,10 @@ def _build() -> Functions:
         return value
 
     sample = {"a": [1, 2.5, True, None, "\u00e9\n"], "b": {}}
-    if dumps(sample) != '{"a":[1,2.5,true,null,"\u00e9\\n"],"b":{}}'.encode() or loads(dumps(sample)) != sample:
+    if (
+        dumps(sample) != '{"a":[1,2.5,true,null,"\u00e9\\n"],"b":{}}'.encode()
+        or loads(dumps(sample)) != sample
+    ):
         raise ImportError("the C parts of json differ")
     return dumps, loads
 
@@ -65,7 +70,9 @@ def _build() -> Functions:
 def _fall_back() -> Functions:
     import json
 
-    plain = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), check_circular=False)
+    plain = json.JSONEncoder(
+        ensure_ascii=False, allow_nan=False, separators=(",", ":"), check_circular=False
+    )
     ascii_only = json.JSONEncoder(allow_nan=False, separators=(",", ":"), check_circular=False)
 
     def dumps(value: object) -> bytes:

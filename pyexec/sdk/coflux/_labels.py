@@ -16,7 +16,10 @@ def label(**labels: object) -> None:
     if _context.active():
         _context.current().ask("label", {"labels": encode_labels(labels)})
     elif _context.entered() is not None:
-        raise RuntimeError("labels can only be given in the process of the execution, not in one that it has forked")
+        raise RuntimeError(
+            "labels can only be given in the process of the execution, not in one that it has"
+            " forked"
+        )
     else:
         encode_labels(labels)  # validate outside of a run, too
 
@@ -26,7 +29,12 @@ def encode_labels(labels: dict[str, object]) -> dict[str, str]:
     out = {}
     for name, value in labels.items():
         text = "" if value is None else str(value).strip()
-        if value is not None and (not text or len(text.encode(errors="replace")) > 200 or not text.isprintable()):
-            raise ValueError(f"the label {name} cannot be {value!r}: it is one line of at most 200 bytes. None takes it away")
+        if value is not None and (
+            not text or len(text.encode(errors="replace")) > 200 or not text.isprintable()
+        ):
+            raise ValueError(
+                f"the label {name} cannot be {value!r}: it is one line of at most 200 bytes. None"
+                " takes it away"
+            )
         out[name] = text
     return out

@@ -29,7 +29,10 @@ def parse(limits: object) -> dict[str, int]:
     if limits is None:
         return {}
     if not isinstance(limits, dict):
-        raise TypeError(f'limits must be a dict such as {{"memory": "2G", "cpu": 60}}, not {type(limits).__name__}')
+        raise TypeError(
+            'limits must be a dict such as {"memory": "2G", "cpu": 60}, not'
+            f" {type(limits).__name__}"
+        )
     parsed = {}
     for name, value in limits.items():
         if name not in _MINIMUM:
@@ -43,7 +46,10 @@ def parse(limits: object) -> dict[str, int]:
 def _amount(option: str, name: str, value: object) -> int:
     number = _bytes(value) if name == "memory" and isinstance(value, str) else value
     if not isinstance(number, int) or isinstance(number, bool):
-        raise ValueError(f"{option}: {name!r} cannot be {value!r}. Give a whole number" + (", or a size such as '200M' or '2G'" if name == "memory" else ""))
+        raise ValueError(
+            f"{option}: {name!r} cannot be {value!r}. Give a whole number"
+            + (", or a size such as '200M' or '2G'" if name == "memory" else "")
+        )
     if number < _MINIMUM[name]:
         raise ValueError(f"{option}: {name!r} cannot be {value!r}. Give at least {_MINIMUM[name]}")
     return number
@@ -54,48 +60,85 @@ def resources(needs: object) -> dict[str, int | float]:
     if needs is None:
         return {}
     if not isinstance(needs, dict):
-        raise TypeError(f'needs must be a dict such as {{"gpu": 1, "memory": "8G"}}, not {type(needs).__name__}')
+        raise TypeError(
+            f'needs must be a dict such as {{"gpu": 1, "memory": "8G"}}, not {type(needs).__name__}'
+        )
     parsed: dict[str, int | float] = {}
     for name, value in needs.items():
-        if not isinstance(name, str) or not 0 < len(name) <= 20 or not name.isascii() or not name.replace("-", "_").isidentifier():
-            raise ValueError(f"needs: {name!r} cannot be a resource. Use 1 to 20 letters, digits, _ and -")
+        if (
+            not isinstance(name, str)
+            or not 0 < len(name) <= 20
+            or not name.isascii()
+            or not name.replace("-", "_").isidentifier()
+        ):
+            raise ValueError(
+                f"needs: {name!r} cannot be a resource. Use 1 to 20 letters, digits, _ and -"
+            )
         if name == "memory":
             parsed[name] = _amount("needs", name, value)
             continue
-        if not isinstance(value, (int, float)) or isinstance(value, bool) or not 0.001 <= value < 1e9:
-            raise ValueError(f"needs: {name!r} cannot be {value!r}. Give a number of at least 0.001")
+        if (
+            not isinstance(value, (int, float))
+            or isinstance(value, bool)
+            or not 0.001 <= value < 1e9
+        ):
+            raise ValueError(
+                f"needs: {name!r} cannot be {value!r}. Give a number of at least 0.001"
+            )
         if name == "gpu" and value > 1 and value != int(value):
-            raise ValueError(f"needs: 'gpu' cannot be {value!r}. Give a whole number, or a part of one GPU such as 0.5")
+            raise ValueError(
+                f"needs: 'gpu' cannot be {value!r}. Give a whole number, or a part of one GPU such"
+                " as 0.5"
+            )
         parsed[name] = value
     return parsed
 
 
-def shared(concurrency: object, rate: object, parameters: Parameters, function: str) -> list[tuple[str, dict[str, object]]]:
+def shared(
+    concurrency: object, rate: object, parameters: Parameters, function: str
+) -> list[tuple[str, dict[str, object]]]:
     """Parses concurrency= and rate= into named limits.
 
     A placeholder such as {customer} in a name stands for the value of that parameter.
     """
     found: list[tuple[str, dict[str, object]]] = []
-    for option, given, example in (("concurrency", concurrency, '{"warehouse": 3}'), ("rate", rate, '{"api": "10/m"}')):
+    for option, given, example in (
+        ("concurrency", concurrency, '{"warehouse": 3}'),
+        ("rate", rate, '{"api": "10/m"}'),
+    ):
         if given is None:
             continue
         if not isinstance(given, dict):
-            raise TypeError(f"{option} must be a dict such as {example}, not {type(given).__name__}")
+            raise TypeError(
+                f"{option} must be a dict such as {example}, not {type(given).__name__}"
+            )
         for name, limit in given.items():
             if not isinstance(name, str) or not 0 < len(name) <= 100 or not name.isprintable():
-                raise ValueError(f"{option}: {name!r} cannot be a name. Use a string of 1 to 100 printable characters")
-            bound: dict[str, object] = {"limit": _number(name, limit)} if option == "concurrency" else {"limit": 0, "rate": _rate(name, limit)}
+                raise ValueError(
+                    f"{option}: {name!r} cannot be a name. Use a string of 1 to 100 printable"
+                    " characters"
+                )
+            bound: dict[str, object] = (
+                {"limit": _number(name, limit)}
+                if option == "concurrency"
+                else {"limit": 0, "rate": _rate(name, limit)}
+            )
             for parameter in placeholders(option, name):
                 if parameter not in parameters.kinds:
                     known = ", ".join(parameters.kinds) or "none"
-                    raise ValueError(f"{option}: {name!r} has {{{parameter}}}, but the parameters of {function}() are: {known}")
+                    raise ValueError(
+                        f"{option}: {name!r} has {{{parameter}}}, but the parameters of"
+                        f" {function}() are: {known}"
+                    )
             found.append((name, bound))
     return found
 
 
 def _number(name: str, limit: object) -> int:
     if not isinstance(limit, int) or isinstance(limit, bool) or limit < 1:
-        raise ValueError(f"concurrency: {name!r} cannot be limited to {limit!r}. Give a whole number from 1")
+        raise ValueError(
+            f"concurrency: {name!r} cannot be limited to {limit!r}. Give a whole number from 1"
+        )
     return limit
 
 
@@ -103,11 +146,16 @@ def _rate(name: str, text: object) -> dict[str, int]:
     """Parses a rate into a count and a period in milliseconds."""
     count, _, period = text.partition("/") if isinstance(text, str) else ("", "", "")
     times = period[:-1] or "1"
-    if period[-1:] in _PERIODS and all(part.isascii() and part.isdigit() and len(part) < 8 for part in (count, times)):
+    if period[-1:] in _PERIODS and all(
+        part.isascii() and part.isdigit() and len(part) < 8 for part in (count, times)
+    ):
         found = {"count": int(count), "period": int(times) * _PERIODS[period[-1:]]}
         if found["count"] and 0 < found["period"] <= 31 * _PERIODS["d"]:
             return found
-    raise ValueError(f"rate: {name!r} cannot have the rate {text!r}. Write a number and a time of up to 31 days, such as '10/m' or '100/15m'")
+    raise ValueError(
+        f"rate: {name!r} cannot have the rate {text!r}. Write a number and a time of up to 31 days,"
+        " such as '10/m' or '100/15m'"
+    )
 
 
 def placeholders(option: str, name: str) -> list[str]:
@@ -116,7 +164,10 @@ def placeholders(option: str, name: str) -> list[str]:
     for part in name.split("{")[1:]:
         parameter, closed, rest = part.partition("}")
         if not closed or "}" in rest:
-            raise ValueError(f"{option}: the braces of {name!r} do not match. Write them around a parameter, as in 'customer:{{customer_id}}'")
+            raise ValueError(
+                f"{option}: the braces of {name!r} do not match. Write them around a parameter, as"
+                " in 'customer:{customer_id}'"
+            )
         found.append(parameter)
     return found
 
@@ -125,9 +176,16 @@ def apply(limits: dict[str, int]) -> None:
     """Sets the rlimits of this process, never above those of the node."""
     import resource
 
-    kinds = {"memory": resource.RLIMIT_DATA, "cpu": resource.RLIMIT_CPU, "files": resource.RLIMIT_NOFILE}
+    kinds = {
+        "memory": resource.RLIMIT_DATA,
+        "cpu": resource.RLIMIT_CPU,
+        "files": resource.RLIMIT_NOFILE,
+    }
     for name, value in limits.items():
-        soft, hard = (number if number != resource.RLIM_INFINITY else 1 << 62 for number in resource.getrlimit(kinds[name]))
+        soft, hard = (
+            number if number != resource.RLIM_INFINITY else 1 << 62
+            for number in resource.getrlimit(kinds[name])
+        )
         soft = min(value, soft)
         hard = min(soft + (_CPU_GRACE if name == "cpu" else 0), hard)
         resource.setrlimit(kinds[name], (soft, hard))

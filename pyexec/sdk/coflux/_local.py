@@ -51,7 +51,10 @@ class LocalExecution(Execution[T_co]):
         except BaseException as exc:
             value, raised = None, exc
         try:
-            self._future.set_exception(raised) if raised is not None else self._future.set_result(value)  # type: ignore[arg-type]
+            if raised is None:
+                self._future.set_result(value)  # type: ignore[arg-type]
+            else:
+                self._future.set_exception(raised)
         except concurrent.futures.InvalidStateError:
             pass  # it was cancelled meanwhile
 
@@ -92,7 +95,10 @@ class LocalExecution(Execution[T_co]):
             pass
 
     def __reduce__(self) -> NoReturn:
-        raise TypeError(f"{self!r} runs in a thread of this process, so other processes cannot wait for it. Pass on its result()")
+        raise TypeError(
+            f"{self!r} runs in a thread of this process, so other processes cannot wait for it."
+            " Pass on its result()"
+        )
 
 
 class Suspended(BaseException):
@@ -120,7 +126,9 @@ class Local:
         self.results: dict[str, Callable[[], Any]] = {}
         self.remote_assets: dict[str, Mesh] = {}  # by asset id or blob key
         # The checkpoints of the current call, by name.
-        self.checkpoints: contextvars.ContextVar[dict[str, Any]] = contextvars.ContextVar("coflux_checkpoints")
+        self.checkpoints: contextvars.ContextVar[dict[str, Any]] = contextvars.ContextVar(
+            "coflux_checkpoints"
+        )
 
     @property
     def metrics(self) -> Any:
@@ -135,7 +143,14 @@ class Local:
     def notify(self, method: str, params: Mapping[str, object]) -> None:
         pass
 
-    def serialize(self, value: object, source: str = "", keyed: bool = False, shown: bool = False, canonical: bool = False) -> dict[str, Any]:
+    def serialize(
+        self,
+        value: object,
+        source: str = "",
+        keyed: bool = False,
+        shown: bool = False,
+        canonical: bool = False,
+    ) -> dict[str, Any]:
         return {"value": value, "key": "", "references": []}
 
     def deserialize(self, value: dict[str, Any] | None) -> Any:
@@ -145,7 +160,11 @@ class Local:
 
     def log(self, level: int, template: str | None, values: Mapping[str, object]) -> None:
         name = {0: "debug", 2: "info", 4: "warning"}.get(level, "error")
-        text = fill_template(template, values) if template else " ".join(f"{key}={value}" for key, value in values.items())
+        text = (
+            fill_template(template, values)
+            if template
+            else " ".join(f"{key}={value}" for key, value in values.items())
+        )
         print(f"{name}: {text}", file=sys.stderr)
 
     def suspend(self, execute_after: int | None, delay: int | None) -> NoReturn:
@@ -157,11 +176,17 @@ class Local:
                 return index, {"status": "ok", "made": self.results[name]()}
             if kind == "input" and name in self._prompts:
                 if name not in self._answers:
-                    self._answers[name] = {"type": "inline", "format": "json", "value": _ask(self._prompts[name])}
+                    self._answers[name] = {
+                        "type": "inline",
+                        "format": "json",
+                        "value": _ask(self._prompts[name]),
+                    }
                 return index, {"status": "ok", "value": self._answers[name]}
         raise _not_in_run(keys[0][1])
 
-    async def outcome(self, key: tuple[str, str], timeout_ms: int | None, wait: None = None) -> dict[str, Any]:
+    async def outcome(
+        self, key: tuple[str, str], timeout_ms: int | None, wait: None = None
+    ) -> dict[str, Any]:
         return self.select([key])[1]
 
     def cancel(self, keys: Sequence[tuple[str, str]]) -> None:
@@ -186,7 +211,11 @@ class Local:
     def _upload_blob(self, params: Mapping[str, Any]) -> dict[str, str]:
         if self._files is None:
             self._files = tempfile.TemporaryDirectory(prefix="coflux-")
-        return {"blob_key": shutil.copy(params["source_path"], os.path.join(self._files.name, str(next(_numbers))))}
+        return {
+            "blob_key": shutil.copy(
+                params["source_path"], os.path.join(self._files.name, str(next(_numbers)))
+            )
+        }
 
     def _download_blob(self, params: Mapping[str, Any]) -> None:
         key, target = params["blob_key"], params["target_path"]
@@ -201,14 +230,29 @@ class Local:
     def _persist_asset(self, params: Mapping[str, Any]) -> dict[str, Any]:
         name, entries = f"local:{next(_numbers)}", params["entries"]
         self._assets[name] = entries
-        return {"reference": ["asset", name, params["metadata"].get("name"), len(entries), sum(e[1] for e in entries.values())]}
+        return {
+            "reference": [
+                "asset",
+                name,
+                params["metadata"].get("name"),
+                len(entries),
+                sum(e[1] for e in entries.values()),
+            ]
+        }
 
     def _get_asset(self, params: Mapping[str, Any]) -> dict[str, Any]:
         name = params["asset_id"]
         if name in self.remote_assets:
             files = self.remote_assets[name].ask("GET", f"/topics/asset/{name}")["entries"]
-            self.remote_assets.update({file["blobKey"]: self.remote_assets[name] for file in files.values()})
-            return {"entries": {path: [file["blobKey"], file["size"], file["metadata"]] for path, file in files.items()}}
+            self.remote_assets.update(
+                {file["blobKey"]: self.remote_assets[name] for file in files.values()}
+            )
+            return {
+                "entries": {
+                    path: [file["blobKey"], file["size"], file["metadata"]]
+                    for path, file in files.items()
+                }
+            }
         if name not in self._assets:
             raise _not_in_run(name)
         return {"entries": self._assets[name]}
@@ -239,14 +283,20 @@ def add_secret_note(exc: BaseException, secrets: Sequence[str]) -> None:
     if isinstance(exc, KeyError) and sys.version_info >= (3, 11):
         for name in secrets:
             if exc.args == (name,) and name not in os.environ and not hasattr(exc, "__notes__"):
-                exc.add_note(f"{name} is a secret. Under plain Python, it comes from the environment: set it there, for example with 'export {name}=...'.")
+                exc.add_note(
+                    f"{name} is a secret. Under plain Python, it comes from the environment: set it"
+                    f" there, for example with 'export {name}=...'."
+                )
 
 
 def add_retries_note(exc: BaseException, name: str) -> None:
     """Adds a note that plain scripts do not retry."""
     script = getattr(sys.modules["__main__"], "__file__", None)
     if script and sys.version_info >= (3, 11) and not hasattr(exc, "__notes__"):
-        exc.add_note(f"{name} has retries, but not under plain Python: 'coflux run {os.path.basename(script)}' tries it again.")
+        exc.add_note(
+            f"{name} has retries, but not under plain Python: 'coflux run"
+            f" {os.path.basename(script)}' tries it again."
+        )
 
 
 def select(handles: Sequence[Handle[Any]], cancel_remaining: bool) -> int:
@@ -255,8 +305,14 @@ def select(handles: Sequence[Handle[Any]], cancel_remaining: bool) -> int:
     if not running:
         return context.select([handle._key for handle in handles])[0]
     running[0].begin()
-    done, _ = concurrent.futures.wait([handle.future for handle in running], return_when=concurrent.futures.FIRST_COMPLETED)
-    winner = next(index for index, handle in enumerate(handles) if isinstance(handle, LocalExecution) and handle.future in done)
+    done, _ = concurrent.futures.wait(
+        [handle.future for handle in running], return_when=concurrent.futures.FIRST_COMPLETED
+    )
+    winner = next(
+        index
+        for index, handle in enumerate(handles)
+        if isinstance(handle, LocalExecution) and handle.future in done
+    )
     if cancel_remaining:
         for handle in running:
             handle.cancel()  # no effect on finished ones
@@ -283,7 +339,9 @@ _WORDS = {"yes": True, "y": True, "true": True, "no": False, "n": False, "false"
 
 def _ask(question: Mapping[str, Any]) -> Any:
     """Prompts on the terminal until the answer is valid. It is JSON, but strings need no quotes."""
-    values = {key: placeholder["value"] for key, placeholder in question.get("placeholders", {}).items()}
+    values = {
+        key: placeholder["value"] for key, placeholder in question.get("placeholders", {}).items()
+    }
     kind = json.loads(question.get("schema", "{}")).get("type")
     while True:
         answer = input(f"{fill_template(question['template'], values)}\n> ").strip()

@@ -30,7 +30,9 @@ class Mail:
     sender_name: str = field(default="", repr=False)
     to: list[str] = field(default_factory=list, repr=False)
     subject: str = ""
-    date: datetime.datetime = field(default_factory=lambda: datetime.datetime.now(datetime.timezone.utc))
+    date: datetime.datetime = field(
+        default_factory=lambda: datetime.datetime.now(datetime.timezone.utc)
+    )
     message_id: str = field(default="", repr=False)
     attachments: list[File] = field(default_factory=list)
     inline_images: list[File] = field(default_factory=list)

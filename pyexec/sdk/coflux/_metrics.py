@@ -31,7 +31,12 @@ class MetricGroup:
     upper: float | None = field(default=None, kw_only=True)
 
     def wire(self) -> dict[str, object]:
-        given = {"group": self.name, "group_units": self.units, "group_lower": self.lower, "group_upper": self.upper}
+        given = {
+            "group": self.name,
+            "group_units": self.units,
+            "group_lower": self.lower,
+            "group_upper": self.upper,
+        }
         return {key: value for key, value in given.items() if value is not None}
 
 
@@ -150,7 +155,9 @@ def _check_consistent(known: dict[str, object], name: str, value: object, what: 
         raise ValueError(f"{what} already defined in this execution with different configuration")
 
 
-def progress(iterable: Iterable[T], key: str = "progress", *, group: str | MetricGroup | None = None) -> Iterator[T]:
+def progress(
+    iterable: Iterable[T], key: str = "progress", *, group: str | MetricGroup | None = None
+) -> Iterator[T]:
     """Yields the items, and records how many are done: `for page in progress(pages): ...`.
 
     iterable: the items.
@@ -161,8 +168,9 @@ def progress(iterable: Iterable[T], key: str = "progress", *, group: str | Metri
         iter(iterable)
     except TypeError:
         raise TypeError(
-            f"progress() takes the items of a loop, not {iterable!r}: write `for page in progress(pages): ...`, or record numbers of your own"
-            " with Metric('progress', scale=MetricScale(progress=True, upper=TOTAL)).record(DONE)"
+            f"progress() takes the items of a loop, not {iterable!r}: write `for page in"
+            " progress(pages): ...`, or record numbers of your own with Metric('progress',"
+            " scale=MetricScale(progress=True, upper=TOTAL)).record(DONE)"
         ) from None
     return _counted(iterable, key, group)
 

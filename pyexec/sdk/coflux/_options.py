@@ -13,7 +13,9 @@ if TYPE_CHECKING:
 
     Duration: TypeAlias = float | str | timedelta
     Names: TypeAlias = Iterable[str] | str
-    When: TypeAlias = type[BaseException] | tuple[type[BaseException], ...] | Callable[[Exception], bool]
+    When: TypeAlias = (
+        type[BaseException] | tuple[type[BaseException], ...] | Callable[[Exception], bool]
+    )
     Tags: TypeAlias = Mapping[str, str | bool | Iterable[str]]
 
 
@@ -81,7 +83,13 @@ class Cache(_Frozen):
         version: str | None = None,
         code: bool = False,
     ) -> None:
-        self._set(max_age=max_age, params=_frozen_names(params), namespace=namespace, version=version, code=code)
+        self._set(
+            max_age=max_age,
+            params=_frozen_names(params),
+            namespace=namespace,
+            version=version,
+            code=code,
+        )
 
     def wire(self, parameters: tuple[str, ...]) -> dict[str, object]:
         out: dict[str, object] = {"params": True}
@@ -137,13 +145,21 @@ class Retries(_Frozen):
         backoff: tuple[Duration, Duration] = (1, 60),
         when: When | None = None,
     ) -> None:
-        if limit is not None and (isinstance(limit, bool) or not isinstance(limit, int) or limit < 0):
+        if limit is not None and (
+            isinstance(limit, bool) or not isinstance(limit, int) or limit < 0
+        ):
             raise ValueError(f"Retries: limit must be None or a whole number from 0, not {limit!r}")
         shortest, longest = backoff
         if milliseconds("backoff", shortest) > milliseconds("backoff", longest):
-            raise ValueError(f"Retries: the first of backoff={backoff!r} must not be the longer one")
+            raise ValueError(
+                f"Retries: the first of backoff={backoff!r} must not be the longer one"
+            )
         classes = when if isinstance(when, tuple) else (when,)
-        if when is not None and not callable(when) and not all(_is_exception(entry) for entry in classes):
+        if (
+            when is not None
+            and not callable(when)
+            and not all(_is_exception(entry) for entry in classes)
+        ):
             raise TypeError(f"Invalid 'when' argument: {when!r}")
         self._set(limit=limit, backoff=(shortest, longest), when=when)
 
@@ -182,8 +198,12 @@ class Streams(_Frozen):
     timeout: Duration | None
 
     def __init__(self, *, buffer: int | None = 0, timeout: Duration | None = None) -> None:
-        if buffer is not None and (not isinstance(buffer, int) or isinstance(buffer, bool) or buffer < 0):
-            raise ValueError(f"the buffer of a stream is None or a number from 0 on, not {buffer!r}")
+        if buffer is not None and (
+            not isinstance(buffer, int) or isinstance(buffer, bool) or buffer < 0
+        ):
+            raise ValueError(
+                f"the buffer of a stream is None or a number from 0 on, not {buffer!r}"
+            )
         if timeout is not None and milliseconds("timeout", timeout) <= 0:
             raise ValueError(f"the timeout of a stream is more than 0, not {timeout!r}")
         self._set(buffer=buffer, timeout=timeout)
@@ -333,7 +353,9 @@ class Options:
 
 
 _SETTERS: dict[str, Callable[[Options, object], None]] = {
-    name.removeprefix("_set_"): setter for name, setter in vars(Options).items() if name.startswith("_set_")
+    name.removeprefix("_set_"): setter
+    for name, setter in vars(Options).items()
+    if name.startswith("_set_")
 }
 
 
@@ -347,7 +369,10 @@ def milliseconds(name: str, value: object) -> int:
 
         part = r"([0-9]{1,12}(?:\.[0-9]+)?)(ms|s|m|h|d)"
         if not re.fullmatch(f"(?:{part})+", value):
-            raise ValueError(f"{name} must be a time such as '30s', '15m', '1h30m' or '2d', or a number of seconds, not {value!r}")
+            raise ValueError(
+                f"{name} must be a time such as '30s', '15m', '1h30m' or '2d', or a number of"
+                f" seconds, not {value!r}"
+            )
         found = sum(round(float(number) * _UNITS[unit]) for number, unit in re.findall(part, value))
         if found >= 1e15:
             raise ValueError(f"{name} is too long: {value!r}")
@@ -357,7 +382,10 @@ def milliseconds(name: str, value: object) -> int:
     if value is None:
         return 0
     if not isinstance(value, (int, float)):
-        raise TypeError(f"{name} must be a number of seconds, a string such as '15m' or a timedelta, not {value!r}")
+        raise TypeError(
+            f"{name} must be a number of seconds, a string such as '15m' or a timedelta, not"
+            f" {value!r}"
+        )
     if not 0 <= value < 1e12:
         raise ValueError(f"{name} must be a time from 0, not {value!r}")
     return int(value * 1000)
@@ -380,7 +408,10 @@ def secret_names(value: Names) -> tuple[str, ...]:
     found = names(value)
     for name in found:
         if not name.isidentifier() or not name.isascii() or name.startswith("COFLUX_"):
-            raise ValueError(f"secrets: {name!r} cannot be the name of a secret, which is an environment variable like DB_URL")
+            raise ValueError(
+                f"secrets: {name!r} cannot be the name of a secret, which is an environment"
+                " variable like DB_URL"
+            )
     return found
 
 
@@ -389,7 +420,10 @@ def max_calls(reuse_process: object) -> int:
     if reuse_process is True:
         return 10_000
     if not isinstance(reuse_process, int) or not 0 <= reuse_process <= 1_000_000:
-        raise ValueError(f"reuse_process cannot be {reuse_process!r}. Write True, or how many calls a process runs at most")
+        raise ValueError(
+            f"reuse_process cannot be {reuse_process!r}. Write True, or how many calls a process"
+            " runs at most"
+        )
     return int(reuse_process)
 
 
@@ -416,7 +450,10 @@ def tags(value: object) -> dict[str, list[str]]:
         else:
             out[name] = list(given)
         if not isinstance(name, str) or not all(isinstance(entry, str) for entry in out[name]):
-            raise TypeError(f"requires must map names to a string, a bool or a list of strings, not {name!r} to {given!r}")
+            raise TypeError(
+                f"requires must map names to a string, a bool or a list of strings, not {name!r} to"
+                f" {given!r}"
+            )
     return out
 
 

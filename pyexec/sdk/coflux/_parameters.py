@@ -39,26 +39,39 @@ class Parameters:
 
             found = inspect.signature(fn).parameters.values()
             self.kinds = {parameter.name: int(parameter.kind) for parameter in found}
-            self.defaults = {parameter.name: parameter.default for parameter in found if parameter.default is not parameter.empty}
+            self.defaults = {
+                parameter.name: parameter.default
+                for parameter in found
+                if parameter.default is not parameter.empty
+            }
         for name, kind in self.kinds.items():
             if kind in (_VAR_POSITIONAL, _VAR_KEYWORD):
                 self.defaults[name] = () if kind == _VAR_POSITIONAL else {}
         self.simple = all(kind <= _POSITIONAL_OR_KEYWORD for kind in self.kinds.values())
 
-    def _read(self, code: CodeType, defaults: tuple[object, ...], named: Mapping[str, object]) -> None:
+    def _read(
+        self, code: CodeType, defaults: tuple[object, ...], named: Mapping[str, object]
+    ) -> None:
         names = code.co_varnames
         count, end = code.co_argcount, code.co_argcount + code.co_kwonlyargcount
-        self.kinds = {name: _POSITIONAL_ONLY if i < code.co_posonlyargcount else _POSITIONAL_OR_KEYWORD for i, name in enumerate(names[:count])}
+        self.kinds = {
+            name: _POSITIONAL_ONLY if i < code.co_posonlyargcount else _POSITIONAL_OR_KEYWORD
+            for i, name in enumerate(names[:count])
+        }
         self.defaults = dict(zip(names[count - len(defaults) : count], defaults))
         if code.co_flags & 0x04:  # inspect.CO_VARARGS
             self.kinds[names[end]] = _VAR_POSITIONAL
             end += 1
-        self.kinds.update(dict.fromkeys(names[count : count + code.co_kwonlyargcount], _KEYWORD_ONLY))
+        self.kinds.update(
+            dict.fromkeys(names[count : count + code.co_kwonlyargcount], _KEYWORD_ONLY)
+        )
         if code.co_flags & 0x08:  # inspect.CO_VARKEYWORDS
             self.kinds[names[end]] = _VAR_KEYWORD
         self.defaults.update(named)
 
-    def pack(self, function: str, args: Sequence[object], kwargs: Mapping[str, object]) -> list[object]:
+    def pack(
+        self, function: str, args: Sequence[object], kwargs: Mapping[str, object]
+    ) -> list[object]:
         """Returns the wire layout of a call. Defaults are included only before a later argument."""
         by_position = [name for name, kind in self.kinds.items() if kind <= _POSITIONAL_OR_KEYWORD]
         packed = dict(zip(by_position, args))
@@ -78,13 +91,17 @@ class Parameters:
         if others:
             last = self._named(_VAR_KEYWORD)
             if last is None:
-                raise TypeError(f"{function}() got an unexpected keyword argument '{next(iter(others))}'")
+                raise TypeError(
+                    f"{function}() got an unexpected keyword argument '{next(iter(others))}'"
+                )
             packed[last] = others
         missing = [name for name in self.kinds if name not in packed and name not in self.defaults]
         if missing:
             raise TypeError(f"{function}() is missing the argument '{missing[0]}'")
         end = max((index for index, name in enumerate(self.kinds, 1) if name in packed), default=0)
-        return [packed[name] if name in packed else self.defaults[name] for name in [*self.kinds][:end]]
+        return [
+            packed[name] if name in packed else self.defaults[name] for name in [*self.kinds][:end]
+        ]
 
     def unpack(self, function: str, packed: Sequence[Any]) -> tuple[Sequence[Any], dict[str, Any]]:
         """Returns the args and kwargs of a packed call."""
@@ -105,7 +122,10 @@ class Parameters:
                 kwargs.update(value)
             else:
                 stars, form = ("*", "list") if kind == _VAR_POSITIONAL else ("**", "dict")
-                raise TypeError(f"{function}() takes the values of {stars}{name} as one {form}, not {type(value).__name__}")
+                raise TypeError(
+                    f"{function}() takes the values of {stars}{name} as one {form}, not"
+                    f" {type(value).__name__}"
+                )
         return args, kwargs
 
     def _named(self, kind: int) -> str | None:
@@ -120,4 +140,7 @@ def unwrapped(fn: Any) -> Any:
 
 
 def _too_many(function: str, taken: int, given: int) -> TypeError:
-    return TypeError(f"{function}() takes {taken} {'argument' if taken == 1 else 'arguments'} but {given} {'was' if given == 1 else 'were'} given")
+    return TypeError(
+        f"{function}() takes {taken} {'argument' if taken == 1 else 'arguments'} but {given}"
+        f" {'was' if given == 1 else 'were'} given"
+    )

@@ -87,17 +87,32 @@ class Prompt(Generic[T]):
         Equal questions in one run are asked once, unless reuse_answer is False.
         """
         context = _context.current()
-        values = {name: context.serialize(value, keyed=True, shown=True, canonical=True) for name, value in placeholders.items()}
-        params: dict[str, object] = {"template": self._template, "key": self._key or self._default_key({name: _content(value) for name, value in values.items()})}
+        values = {
+            name: context.serialize(value, keyed=True, shown=True, canonical=True)
+            for name, value in placeholders.items()
+        }
+        params: dict[str, object] = {
+            "template": self._template,
+            "key": (
+                self._key
+                or self._default_key({name: _content(value) for name, value in values.items()})
+            ),
+        }
         if self._key is None and any("canonical" in value for value in values.values()):
-            contents = {name: {"canonical": value["canonical"]} if "canonical" in value else _content(value) for name, value in values.items()}
+            contents = {
+                name: {"canonical": value["canonical"]} if "canonical" in value else _content(value)
+                for name, value in values.items()
+            }
             params["alias" if self._reuse_answer else "key"] = self._default_key(contents)
         if not self._reuse_answer:
             params["unshared"] = True
         # Without values, the key is the same in all formats. Outside of runs, values are not
         # encoded, and no question was asked before.
         elif self._key is None and values and all("type" in value for value in values.values()):
-            former = {name: _legacy_object(placeholders[name]) or _legacy_content(value) for name, value in values.items()}
+            former = {
+                name: _legacy_object(placeholders[name]) or _legacy_content(value)
+                for name, value in values.items()
+            }
             params["former_key"] = self._default_key(former)
         for name, value in (
             ("placeholders", values),
@@ -111,13 +126,20 @@ class Prompt(Generic[T]):
         params.update(self._initial)
         reply = context.ask("submit_input", params)
         generic: Any = Input
-        handle: Input[T] = (generic if self._model is None else generic[self._model])(reply["input_id"])
+        handle: Input[T] = (generic if self._model is None else generic[self._model])(
+            reply["input_id"]
+        )
         if not _context.active():
             return handle  # outside of a run, every ask is a new question
         if self._reuse_answer:
-            handle._on_consumed = functools.partial(_count_use, context, handle.id, self._title or self._template)
+            handle._on_consumed = functools.partial(
+                _count_use, context, handle.id, self._title or self._template
+            )
         elif not reply.get("unshared"):
-            raise RuntimeError("this node does not support reuse_answer=False: upgrade it to version 0.2.0 or newer")
+            raise RuntimeError(
+                "this node does not support reuse_answer=False: upgrade it to version 0.2.0 or"
+                " newer"
+            )
         return handle
 
     def __call__(self, **placeholders: object) -> T:
@@ -178,7 +200,11 @@ class Prompt(Generic[T]):
 def _count_use(context: _context.Context, input_id: str, question: str) -> None:
     """Counts an ask that has consumed an answer, and warns about the second one."""
     # The items of a batch are separate calls, which may share an answer as steps do.
-    if context.in_batch or not context.is_connected() or next(context.answers.setdefault(input_id, itertools.count(1))) != 2:
+    if (
+        context.in_batch
+        or not context.is_connected()
+        or next(context.answers.setdefault(input_id, itertools.count(1))) != 2
+    ):
         return
     try:
         if context.ask("submit_input", {"reused": input_id}).get("warned"):
@@ -187,8 +213,9 @@ def _count_use(context: _context.Context, input_id: str, question: str) -> None:
         pass  # an older leader does not record warnings
     context.log(
         _WARNING,
-        "This step asked {question} again and got the same answer ({input}), because equal questions of a run share "
-        "one answer. To ask each time, use Prompt(..., reuse_answer=False). To use one answer twice, keep it in a variable.",
+        "This step asked {question} again and got the same answer ({input}), because equal"
+        " questions of a run share one answer. To ask each time, use Prompt(...,"
+        " reuse_answer=False). To use one answer twice, keep it in a variable.",
         {"question": question[:200], "input": input_id},
     )
 
@@ -205,8 +232,8 @@ def _schema_text(model: Any, schema: Mapping[str, Any] | str | None) -> str | No
     if hasattr(model, "model_json_schema") and hasattr(model, "model_validate"):
         return json.dumps(model.model_json_schema())
     raise TypeError(
-        f"the model of a prompt must have model_json_schema and model_validate, or be one of str, int, float, bool, date, "
-        f"time, datetime; {model!r} is not"
+        "the model of a prompt must have model_json_schema and model_validate, or be one of str,"
+        f" int, float, bool, date, time, datetime; {model!r} is not"
     )
 
 
@@ -233,13 +260,24 @@ def _legacy_content(value: dict[str, Any]) -> dict[str, Any]:
 
 
 def _legacy_object(value: object) -> dict[str, Any] | None:
-    """Like _legacy_content for models, dataclasses and enums, which were fragments. Otherwise None.
+    """Like _legacy_content for models, dataclasses and enums, which were fragments.
+
+    Otherwise None.
     """
     model = getattr(sys.modules.get("pydantic"), "BaseModel", None)
     kind = type(value)
     if model is not None and isinstance(value, model) and hasattr(value, "model_dump_json"):
-        format, data, metadata = "json", value.model_dump_json().encode(), {"model": f"{kind.__module__}.{kind.__qualname__}"}
-    elif hasattr(kind, "__dataclass_fields__") or "enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum) and not isinstance(value, (str, int, float)):
+        format, data, metadata = (
+            "json",
+            value.model_dump_json().encode(),
+            {"model": f"{kind.__module__}.{kind.__qualname__}"},
+        )
+    elif (
+        hasattr(kind, "__dataclass_fields__")
+        or "enum" in sys.modules
+        and isinstance(value, sys.modules["enum"].Enum)
+        and not isinstance(value, (str, int, float))
+    ):
         import pickle
 
         try:
@@ -249,7 +287,12 @@ def _legacy_object(value: object) -> dict[str, Any] | None:
     else:
         return None
     reference = ["fragment", format, hashlib.sha256(data).hexdigest(), len(data), metadata]
-    return {"type": "inline", "format": "json", "value": {"type": "ref", "index": 0}, "references": [reference]}
+    return {
+        "type": "inline",
+        "format": "json",
+        "value": {"type": "ref", "index": 0},
+        "references": [reference],
+    }
 
 
 def _legacy_json(plain: Any) -> Any:
@@ -260,17 +303,30 @@ def _legacy_json(plain: Any) -> Any:
         return plain
     items: Any = plain.get("items")
     if plain["type"] == "dict":
-        pairs = sorted(zip(items[::2], items[1::2]), key=lambda pair: repr(_codec.decode(pair[0], [])))
+        pairs = sorted(
+            zip(items[::2], items[1::2]), key=lambda pair: repr(_codec.decode(pair[0], []))
+        )
         return {"type": "dict", "items": [_legacy_json(part) for pair in pairs for part in pair]}
     if plain["type"] == "set":
-        return {"type": "set", "items": _legacy_json(sorted(items, key=lambda item: repr(_codec.decode(item, []))))}
-    return {name: _legacy_json(part) for name, part in plain.items() if name in ("type", "items", "value", "index")}
+        return {
+            "type": "set",
+            "items": _legacy_json(sorted(items, key=lambda item: repr(_codec.decode(item, [])))),
+        }
+    return {
+        name: _legacy_json(part)
+        for name, part in plain.items()
+        if name in ("type", "items", "value", "index")
+    }
 
 
 def _references(value: dict[str, Any]) -> list[list[Any]]:
     """Returns the references of a value, with the hashes of files instead of their names."""
     return [
-        [*reference[:2], _hash(reference[2]), *reference[3:]] if reference[0] == "fragment" else reference
+        (
+            [*reference[:2], _hash(reference[2]), *reference[3:]]
+            if reference[0] == "fragment"
+            else reference
+        )
         for reference in value["references"]
     ]
 

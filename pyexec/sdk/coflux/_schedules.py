@@ -16,11 +16,25 @@ recorded: Any = None
 
 
 def parse(
-    schedule: object, every: object, timezone: object, overlap: object, catch_up: object, jitter: object,
-    *, calendar: object = None, free_day: object = None,
+    schedule: object,
+    every: object,
+    timezone: object,
+    overlap: object,
+    catch_up: object,
+    jitter: object,
+    *,
+    calendar: object = None,
+    free_day: object = None,
 ) -> dict[str, object] | None:
     """Returns the schedule in manifest format, or None. The node validates the cron expression."""
-    rest = {"timezone": timezone, "overlap": overlap, "catch_up": catch_up, "jitter": jitter, "calendar": calendar, "free_day": free_day}
+    rest = {
+        "timezone": timezone,
+        "overlap": overlap,
+        "catch_up": catch_up,
+        "jitter": jitter,
+        "calendar": calendar,
+        "free_day": free_day,
+    }
     if schedule is None and every is None:
         for name, value in rest.items():
             if value is not None:
@@ -48,7 +62,9 @@ def calendar_settings(timezone: object, calendar: object, free_day: object) -> d
     if free_day not in (None, "skip", "before", "after"):
         raise ValueError(f"free_day must be 'skip', 'before' or 'after', not {free_day!r}")
     if free_day is not None and calendar is None:
-        raise ValueError("free_day says what happens on the free days of a calendar: give calendar=, too")
+        raise ValueError(
+            "free_day says what happens on the free days of a calendar: give calendar=, too"
+        )
     return {"timezone": timezone, "calendar": calendar, "freeDay": free_day}
 
 
@@ -58,7 +74,9 @@ def _check_strings(**options: object) -> None:
             raise TypeError(f"{name} must be a string, not {value!r}")
 
 
-def watch(late_after: object, deadline: object, on_failure: object, module: str) -> dict[str, object] | None:
+def watch(
+    late_after: object, deadline: object, on_failure: object, module: str
+) -> dict[str, object] | None:
     """Returns the alerting options in manifest format, or None."""
     out: dict[str, object] = {}
     if late_after is not None:
@@ -67,7 +85,10 @@ def watch(late_after: object, deadline: object, on_failure: object, module: str)
         out["deadline"] = milliseconds("deadline", deadline)
     if on_failure is not None:
         if not isinstance(on_failure, str):
-            raise TypeError(f"on_failure must be the name of a workflow, 'page' or 'shop.ops/page', not {on_failure!r}")
+            raise TypeError(
+                "on_failure must be the name of a workflow, 'page' or 'shop.ops/page', not"
+                f" {on_failure!r}"
+            )
         out["onFailure"] = on_failure if "/" in on_failure else f"{module}/{on_failure}"
     return out or None
 

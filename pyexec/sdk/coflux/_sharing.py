@@ -6,10 +6,19 @@ from __future__ import annotations
 def groups(share: object) -> list[str]:
     """Returns the names in share="office", share="office, sales" or share=("office", "sales")."""
     given = share.split(",") if isinstance(share, str) else share
-    if not isinstance(given, (list, tuple, set, frozenset)) or not all(isinstance(name, str) for name in given):
+    if not isinstance(given, (list, tuple, set, frozenset)) or not all(
+        isinstance(name, str) for name in given
+    ):
         raise TypeError(f'share names groups of people, as in share="office", not {share!r}')
     names = sorted({name.strip() for name in given})
     for name in names:
-        if not 0 < len(name) <= 50 or not name.isascii() or not all(sign.isalnum() or sign in "_.-" for sign in name):
-            raise ValueError(f"share has {name!r}: the name of a group has 1 to 50 of a-z, A-Z, digits, _, - and dots")
+        if (
+            not 0 < len(name) <= 50
+            or not name.isascii()
+            or not all(sign.isalnum() or sign in "_.-" for sign in name)
+        ):
+            raise ValueError(
+                f"share has {name!r}: the name of a group has 1 to 50 of a-z, A-Z, digits, _, - and"
+                " dots"
+            )
     return names

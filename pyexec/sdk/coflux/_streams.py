@@ -32,7 +32,15 @@ class Stream(Generic[T_co]):
     ended.
     """
 
-    def __init__(self, stream_id: str, start: int = 0, stop: int | None = None, step: int = 1, *, _made: _LocalStream | None = None) -> None:
+    def __init__(
+        self,
+        stream_id: str,
+        start: int = 0,
+        stop: int | None = None,
+        step: int = 1,
+        *,
+        _made: _LocalStream | None = None,
+    ) -> None:
         self._id, self._start, self._stop, self._step = stream_id, start, stop, step
         self._made = _made
 
@@ -68,9 +76,21 @@ class Stream(Generic[T_co]):
         step: the distance between two items.
         """
         if start < 0 or step < 1 or stop is not None and stop < 0:
-            raise ValueError("the start and the stop of a part of a stream are 0 or more, its step is 1 or more")
-        ends = [end for end in (self._stop, None if stop is None else self._start + stop * self._step) if end is not None]
-        return Stream(self._id, self._start + start * self._step, min(ends, default=None), self._step * step, _made=self._made)
+            raise ValueError(
+                "the start and the stop of a part of a stream are 0 or more, its step is 1 or more"
+            )
+        ends = [
+            end
+            for end in (self._stop, None if stop is None else self._start + stop * self._step)
+            if end is not None
+        ]
+        return Stream(
+            self._id,
+            self._start + start * self._step,
+            min(ends, default=None),
+            self._step * step,
+            _made=self._made,
+        )
 
     def __iter__(self) -> Iterator[T_co]:
         if self._made is not None:
@@ -95,7 +115,10 @@ class Stream(Generic[T_co]):
         return {"start": self._start, "stop": self._stop, "step": self._step}
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Stream) and (self._id, self._stride()) == (other._id, other._stride())
+        return isinstance(other, Stream) and (self._id, self._stride()) == (
+            other._id,
+            other._stride(),
+        )
 
     def __hash__(self) -> int:
         return hash((self._id, self._start, self._stop, self._step))
@@ -121,11 +144,16 @@ def stream(
         The default is the task's streams option, or else None.
     """
     if isinstance(generator, Stream):
-        raise TypeError("this is a stream already. To give it a buffer, call its task with TASK.with_streams(Streams(buffer=...))(...)")
+        raise TypeError(
+            "this is a stream already. To give it a buffer, call its task with"
+            " TASK.with_streams(Streams(buffer=...))(...)"
+        )
     if not is_generator(generator):
         raise TypeError(f"a stream is made of a generator, not of {type(generator).__name__}")
     as_set: Any = ...
-    given = Streams(buffer=0 if buffer is as_set else buffer, timeout=None if timeout is as_set else timeout).wire()
+    given = Streams(
+        buffer=0 if buffer is as_set else buffer, timeout=None if timeout is as_set else timeout
+    ).wire()
     if not _context.active():
         return Stream("local", _made=_LocalStream(generator))
     context = _context.current()
@@ -204,8 +232,14 @@ _writing_lock = threading.Lock()  # guards Context.writing
 class _Writer:
     """Runs a generator in a thread and sends its items."""
 
-    def __init__(self, context: _context.Context, generator: object, buffer: int | None, timeout: int | None) -> None:
-        self._context, self._driver, self._limited = context, _GeneratorDriver(generator), buffer is not None
+    def __init__(
+        self, context: _context.Context, generator: object, buffer: int | None, timeout: int | None
+    ) -> None:
+        self._context, self._driver, self._limited = (
+            context,
+            _GeneratorDriver(generator),
+            buffer is not None,
+        )
         params: dict[str, object] = {"position": next(context.positions)}
         if buffer is not None:
             params["buffer"] = buffer
@@ -227,7 +261,9 @@ class _Writer:
         try:
             while self._wait_for_demand():
                 value = self._context.serialize(self._driver.next(), "the stream was given")
-                self._context.notify("stream_append", {"index": self._index, "sequence": self._next, "value": value})
+                self._context.notify(
+                    "stream_append", {"index": self._index, "sequence": self._next, "value": value}
+                )
                 self._next += 1
         except Disconnected:
             pass  # the execution has finished
@@ -337,11 +373,23 @@ class StreamIterator(Generic[T_co]):
         self._suspense_timeout_ms = _context.suspense_timeout_ms.get()
         self._cursor = None if self._suspense_timeout_ms is None else _cursor(heard, source)
         if self._cursor is not None:
-            source = Stream(source.id, source._start + self._cursor.done * source._step, source._stop, source._step)
+            source = Stream(
+                source.id,
+                source._start + self._cursor.done * source._step,
+                source._stop,
+                source._step,
+            )
         self._source = source
-        self._context.notify("stream_subscribe", {
-            "subscription_id": self._number, "stream_id": source.id, "from_sequence": 0, "prefetch": PREFETCH, "stride": source._stride(),
-        })  # fmt: skip
+        self._context.notify(
+            "stream_subscribe",
+            {
+                "subscription_id": self._number,
+                "stream_id": source.id,
+                "from_sequence": 0,
+                "prefetch": PREFETCH,
+                "stride": source._stride(),
+            },
+        )
 
     def __iter__(self) -> StreamIterator[T_co]:
         return self
@@ -352,8 +400,13 @@ class StreamIterator(Generic[T_co]):
         self._done += self._last is not None
         if self._cursor is not None:
             self._cursor.finish()
-        if self._done > self._reported and (self._done - self._reported >= ACK_EVERY or not self._inbox.items):
-            self._context.notify("stream_ack", {"subscription_id": self._number, "count": self._done, "sequence": self._last})
+        if self._done > self._reported and (
+            self._done - self._reported >= ACK_EVERY or not self._inbox.items
+        ):
+            self._context.notify(
+                "stream_ack",
+                {"subscription_id": self._number, "count": self._done, "sequence": self._last},
+            )
             self._reported = self._done
         inbox = self._inbox
         try:
@@ -369,7 +422,10 @@ class StreamIterator(Generic[T_co]):
             return self._context.deserialize(value)  # type: ignore[no-any-return]
         self.close()
         assert inbox.end is not None
-        if self._context.history is not None and (inbox.end.get("reason") or "complete") != "complete":
+        if (
+            self._context.history is not None
+            and (inbox.end.get("reason") or "complete") != "complete"
+        ):
             self._context.history.failed(self._source.id)
         raise _end_exception(inbox.end)
 
@@ -377,9 +433,14 @@ class StreamIterator(Generic[T_co]):
         """Suspends if no item arrives in time. The next attempt starts when one does."""
         source = self._source
         item = source._start if self._last is None else self._last + source._step
-        ready = self._context.ask("select", {
-            "handles": [{"type": "stream", "id": source.id, "sequence": item}], "timeout_ms": self._suspense_timeout_ms, "suspend": False,
-        })  # fmt: skip
+        ready = self._context.ask(
+            "select",
+            {
+                "handles": [{"type": "stream", "id": source.id, "sequence": item}],
+                "timeout_ms": self._suspense_timeout_ms,
+                "suspend": False,
+            },
+        )
         if ready is None:
             self.close()
             self._context.suspend(None, None, {"stream_id": source.id, "sequence": item})
@@ -411,7 +472,11 @@ def _end_exception(end: dict[str, Any]) -> BaseException:
         from coflux import _failures
 
         return _failures.rebuild(
-            error.get("type") or "", error.get("message") or "", error.get("exact"), error.get("traceback") or "", error.get("where") or ""
+            error.get("type") or "",
+            error.get("message") or "",
+            error.get("exact"),
+            error.get("traceback") or "",
+            error.get("where") or "",
         )
     return _errors.stream_closed(reason, error)
 

@@ -61,7 +61,14 @@ class Target(Generic[P, T, C]):
     changed: tuple[str, ...]  # the options that with_... has set
     refusal: str  # why it cannot run in its own process, with advice; "" if it can
 
-    def __init__(self, fn: Callable[P, T], kind: str, name: str | None, module: str | None, options: dict[str, Any]) -> None:
+    def __init__(
+        self,
+        fn: Callable[P, T],
+        kind: str,
+        name: str | None,
+        module: str | None,
+        options: dict[str, Any],
+    ) -> None:
         if not callable(fn) and not isinstance(fn, classmethod):
             raise TypeError(f"only functions can be tasks and workflows, not {type(fn).__name__}")
         # Like functools.update_wrapper, whose import would cost every process a millisecond.
@@ -87,9 +94,14 @@ class Target(Generic[P, T, C]):
         self.linger = None
         self.reuse = 0
         self.strict = False
-        self.options = Options(tuple(self.parameters.kinds)).replaced(**({} if self.refusal else options))
+        self.options = Options(tuple(self.parameters.kinds)).replaced(
+            **({} if self.refusal else options)
+        )
         if "recurrent" in self.options.flags and _yields(fn):
-            raise TypeError(f"{self.name}: a {kind} with yield cannot be recurrent, as its result is a stream and never None. Call suspend() at its end")
+            raise TypeError(
+                f"{self.name}: a {kind} with yield cannot be recurrent, as its result is a stream"
+                " and never None. Call suspend() at its end"
+            )
         if importable:
             _importable[self.module, self.name] = self  # the last definition wins, as in Python
 
@@ -106,10 +118,16 @@ class Target(Generic[P, T, C]):
         cache = self.options.cache
         if cache is not None and cache.code:
             if self.stub:
-                raise ValueError(f"{self.name}: a stub does not have the code that Cache(code=True) hashes. Use version=, or import the {self.kind} itself")
+                raise ValueError(
+                    f"{self.name}: a stub does not have the code that Cache(code=True) hashes. Use"
+                    f" version=, or import the {self.kind} itself"
+                )
             from coflux._code import _hash
 
-            options["cache"] = {**cache.wire(tuple(self.parameters.kinds)), "version": f"{cache.version or ''}+{_hash.digest(self.fn)}"}
+            options["cache"] = {
+                **cache.wire(tuple(self.parameters.kinds)),
+                "version": f"{cache.version or ''}+{_hash.digest(self.fn)}",
+            }
         return options
 
     def submit(self, *args: P.args, **kwargs: P.kwargs) -> Execution[T]:
@@ -132,16 +150,24 @@ class Target(Generic[P, T, C]):
         given = f"{self.name}() was given"
         packed = self.parameters.pack(self.name, args, kwargs)
         canonical = self._is_matched(context)
-        return self._send(context, [context.serialize(value, given, keyed=True, canonical=canonical) for value in packed], **more)
+        return self._send(
+            context,
+            [context.serialize(value, given, keyed=True, canonical=canonical) for value in packed],
+            **more,
+        )
 
-    def _submit_batch(self, calls: list[tuple[Any, ...]], settings: dict[str, object]) -> Execution[Any]:
+    def _submit_batch(
+        self, calls: list[tuple[Any, ...]], settings: dict[str, object]
+    ) -> Execution[Any]:
         """Submits a batch of calls as one step. Only map() uses this."""
         context = _context.current()
         if settings.get("single"):
-            packed: list[Any] = [value for value, in calls]
+            packed: list[Any] = [value for (value,) in calls]
         else:
             packed = [self.parameters.pack(self.name, args, {}) for args in calls]
-        given = context.serialize(packed, f"{self.name}() was given", keyed=True, canonical=self._is_matched(context))
+        given = context.serialize(
+            packed, f"{self.name}() was given", keyed=True, canonical=self._is_matched(context)
+        )
         return self._send(context, [given, context.serialize(settings)], items=len(calls))
 
     def _is_matched(self, context: _context.Context) -> bool:
@@ -150,10 +176,25 @@ class Target(Generic[P, T, C]):
         A workflow may be registered with a cache.
         """
         options = self.options
-        return bool(context.durable_run or context.memo or options.cache or options.memo or options.defer or self.kind == "workflow")
+        return bool(
+            context.durable_run
+            or context.memo
+            or options.cache
+            or options.memo
+            or options.defer
+            or self.kind == "workflow"
+        )
 
-    def _send(self, context: _context.Context, arguments: list[dict[str, object]], **more: object) -> Execution[Any]:
-        params: dict[str, object] = {"module": self.module, "target": self.name, "type": self.kind, "arguments": arguments, **more}
+    def _send(
+        self, context: _context.Context, arguments: list[dict[str, object]], **more: object
+    ) -> Execution[Any]:
+        params: dict[str, object] = {
+            "module": self.module,
+            "target": self.name,
+            "type": self.kind,
+            "arguments": arguments,
+            **more,
+        }
         group_id = _context.group_id.get()
         if group_id is not None:
             params["group_id"] = group_id
@@ -182,7 +223,12 @@ class Target(Generic[P, T, C]):
             value = self._call_locally(args, kwargs)
         return value  # type: ignore[no-any-return]
 
-    def map(self, *iterables: Iterable[Any], chunksize: int | None = None, return_exceptions: bool = False) -> list[T]:
+    def map(
+        self,
+        *iterables: Iterable[Any],
+        chunksize: int | None = None,
+        return_exceptions: bool = False,
+    ) -> list[T]:
         """Calls the target for each item in parallel, and returns the results in order.
 
         With several iterables, the function gets an item of each, as with Python's own map.
@@ -197,7 +243,12 @@ class Target(Generic[P, T, C]):
         """
         return list(self.imap(*iterables, chunksize=chunksize, return_exceptions=return_exceptions))
 
-    def imap(self, *iterables: Iterable[Any], chunksize: int | None = None, return_exceptions: bool = False) -> Iterator[T]:
+    def imap(
+        self,
+        *iterables: Iterable[Any],
+        chunksize: int | None = None,
+        return_exceptions: bool = False,
+    ) -> Iterator[T]:
         """Like map(), but yields each result as soon as it and all earlier ones are available.
 
         It consumes the items lazily, so they may come from an endless generator or a stream.
@@ -214,7 +265,9 @@ class Target(Generic[P, T, C]):
         _map.check(self, chunksize)
         return self._map_locally(zip(*iterables), return_exceptions)
 
-    def _map_locally(self, calls: Iterable[tuple[Any, ...]], return_exceptions: bool) -> Iterator[T]:
+    def _map_locally(
+        self, calls: Iterable[tuple[Any, ...]], return_exceptions: bool
+    ) -> Iterator[T]:
         """Runs map() outside of a run, in the caller's thread for debuggers and thread-bound
         connections.
         """
@@ -265,8 +318,9 @@ class Target(Generic[P, T, C]):
         own = self.__qualname__ == f"{owner.__qualname__}.{self.__name__}"
         if own and not self.refusal and not isinstance(self.fn, staticmethod):
             self.refusal = (
-                "it is a method, and what it changes in its object would be lost with that process. "
-                "Write a function outside of the class that takes what it needs and returns what it makes"
+                "it is a method, and what it changes in its object would be lost with that process."
+                " Write a function outside of the class that takes what it needs and returns what"
+                " it makes"
             )
 
     def __get__(self, instance: object, owner: type | None = None) -> Target[P, T, C]:
@@ -279,7 +333,9 @@ class Target(Generic[P, T, C]):
         """Pickles the target by reference, like a function."""
         if self.original is not None:
             return _changed, (self.original, self.options, self.changed)
-        if self.module == "__main__" and "cloudpickle" in sys._getframe(1).f_globals.get("__name__", ""):
+        if self.module == "__main__" and "cloudpickle" in sys._getframe(1).f_globals.get(
+            "__name__", ""
+        ):
             # joblib's processes do not import the script.
             return _blank, (), dict(vars(self))
         if self.stub or self.module == "__main__" and not self.refusal:
@@ -353,7 +409,9 @@ class Target(Generic[P, T, C]):
         return self._with(streams=streams)
 
     def _with(self, **changes: object) -> Self:
-        return _changed(self.original or self, self.options.replaced(**changes), (*self.changed, *changes))  # type: ignore[return-value]
+        return _changed(
+            self.original or self, self.options.replaced(**changes), (*self.changed, *changes)
+        )  # type: ignore[return-value]
 
     def problem(self) -> str:
         """Returns why other processes cannot run the target, with advice, or "" if they can."""
@@ -363,13 +421,19 @@ class Target(Generic[P, T, C]):
         elif self.stub or found is not None and found.fn is self.fn:
             return ""
         elif found is None:
-            why = "it was defined after its module was imported, so others do not find it. Define it at the top level of the module"
+            why = (
+                "it was defined after its module was imported, so others do not find it. Define it"
+                " at the top level of the module"
+            )
         else:
             why = (
                 f"another {found.kind} has taken its name{_location(found.fn)}. "
                 f'Give each a name of its own, for example with @{self.kind}(name="{self.name}_2")'
             )
-        return f"the {self.kind} {self.module}/{self.name}{_location(self.fn)} cannot run in a process of its own: {why}"
+        return (
+            f"the {self.kind} {self.module}/{self.name}{_location(self.fn)} cannot run in a process"
+            f" of its own: {why}"
+        )
 
 
 def find(module: str, name: str) -> Target[..., Any] | None:
@@ -426,7 +490,10 @@ def _unsupported_reason(fn: Any, kind: str, name: str) -> str:
     inner = fn
     while inner is not None:
         if isinstance(inner, Target):
-            return f"it is a {inner.kind} already. Remove one of the decorators @{kind} and @{inner.kind}"
+            return (
+                f"it is a {inner.kind} already. Remove one of the decorators @{kind} and"
+                f" @{inner.kind}"
+            )
         inner = getattr(inner, "__wrapped__", None)
     if isinstance(fn, classmethod):
         return "it is a class method. Write a function outside of the class"
@@ -465,7 +532,11 @@ def _is_awaited(frame: FrameType) -> bool:
     if not _in_loop():
         return _async_calls.passes_to_asyncio(frame)
     local = sys.modules.get("coflux._local")
-    return _context.active() or local is None or not _async_calls.is_sync_caller(frame, local.call.__code__)
+    return (
+        _context.active()
+        or local is None
+        or not _async_calls.is_sync_caller(frame, local.call.__code__)
+    )
 
 
 def _any_signature(*args: object, **kwargs: object) -> None:
@@ -492,10 +563,13 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
 
 
 def _is_unpicklable_iterator(value: Any) -> bool:
-    """Reports whether an iterator, such as a csv reader, is unpicklable and so should be streamed.
+    """Reports whether an iterator, such as a csv reader, is unpicklable and so should
+    be streamed.
     """
     # sqlite3 cursors are also bound to their thread.
-    if type(value).__module__ in ("builtins", "itertools", "_io", "sqlite3") or hasattr(value, "fileno"):
+    if type(value).__module__ in ("builtins", "itertools", "_io", "sqlite3") or hasattr(
+        value, "fileno"
+    ):
         return False
     from coflux._serialization import _fragments
 

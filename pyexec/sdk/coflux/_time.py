@@ -43,7 +43,11 @@ def sleep(duration: Duration | datetime) -> None:
 def sleep_until(end: float) -> None:
     """Waits until a time in seconds since 1970."""
     asyncio = sys.modules.get("asyncio")
-    if _context.active() and (asyncio is None or asyncio._get_running_loop() is None) and _can_resume():
+    if (
+        _context.active()
+        and (asyncio is None or asyncio._get_running_loop() is None)
+        and _can_resume()
+    ):
         _suspend_until(end, _context.suspense_timeout_ms.get())
     while (left := end - time.time()) > 0:
         if _context.active():
@@ -89,7 +93,9 @@ def _end(duration: Duration | datetime, blocking: bool) -> tuple[float, str]:
         duration = duration.total_seconds()
     if duration is None:
         raise TypeError("sleep() needs a duration, such as 30 or '3d', or a datetime")
-    length = milliseconds("duration", max(duration, 0) if isinstance(duration, (int, float)) else duration)
+    length = milliseconds(
+        "duration", max(duration, 0) if isinstance(duration, (int, float)) else duration
+    )
     history = _history("sleep()")
     if history is None:
         return time.time() + length / 1000, ""
@@ -99,13 +105,18 @@ def _end(duration: Duration | datetime, blocking: bool) -> tuple[float, str]:
 
 def _start(context: _context.Context, seconds: float) -> int:
     # A drain may move a workflow, but not a task, whose own work would be repeated.
-    return context.start("select", {"handles": [], "timeout_ms": int(seconds * 1000) + 1, "pinned": not context.is_workflow})
+    return context.start(
+        "select",
+        {"handles": [], "timeout_ms": int(seconds * 1000) + 1, "pinned": not context.is_workflow},
+    )
 
 
 def _can_resume() -> bool:
     """Reports whether a replay would come back to this place, or to one that is as good."""
     history = _context.current().history
-    return history is not None and (history.iterations is None or history.iterations.is_safe_to_replay())
+    return history is not None and (
+        history.iterations is None or history.iterations.is_safe_to_replay()
+    )
 
 
 def _suspend_until(end: float, suspense_ms: int | None) -> None:
@@ -113,9 +124,17 @@ def _suspend_until(end: float, suspense_ms: int | None) -> None:
     context, left = _context.current(), end - time.time()
     if context.history is None or context.writing or not context.history.is_worth_replaying():
         return
-    long = context.is_workflow and left >= SUSPEND_THRESHOLD - 0.5 if suspense_ms is None else left > suspense_ms / 1000
+    long = (
+        context.is_workflow and left >= SUSPEND_THRESHOLD - 0.5
+        if suspense_ms is None
+        else left > suspense_ms / 1000
+    )
     threading = sys.modules.get("threading")
-    if long and (threading is None or [thread for thread in threading.enumerate() if not thread.daemon] == [threading.current_thread()]):
+    if long and (
+        threading is None
+        or [thread for thread in threading.enumerate() if not thread.daemon]
+        == [threading.current_thread()]
+    ):
         context.suspend(None, int(left * 1000) + 1, replays=True)
 
 

@@ -33,7 +33,9 @@ class Source:
         out = dict(self.settings)
         out["bare"] = out.get("bare") or not target.parameters.kinds
         if out["kind"] == "finished":
-            out["what"] = [name if "/" in name else f"{target.module}/{name}" for name in out["what"]]
+            out["what"] = [
+                name if "/" in name else f"{target.module}/{name}" for name in out["what"]
+            ]
         elif not out.get("node"):
             out["requires"] = out.get("requires") or target.options.requires
         if out["kind"] == "files":
@@ -44,7 +46,9 @@ class Source:
 
 
 class Trigger(Source):
-    """A polling function, as @trigger returns it. Call it like the function, for example in tests.
+    """A polling function, as @trigger returns it.
+
+    Call it like the function, for example in tests.
     """
 
     remember = 0  # milliseconds
@@ -58,9 +62,18 @@ class Trigger(Source):
         self.has_state = bool(parameters.kinds)
         names = list(parameters.kinds)
         if isinstance(fn, Target):
-            raise TypeError(f"{self.__name__} is a {fn.kind}: a trigger is a function of its own, which @workflow(on=...) names")
-        if names and (parameters.kinds[names[0]] > _POSITIONAL_OR_KEYWORD or not isinstance(parameters.defaults.get(names[0]), (dict, type(None)))):
-            raise TypeError(f"the parameter of the trigger {self.__name__} gets a dict that the mesh keeps: write def {self.__name__}(state), and state.get({names[0]!r})")
+            raise TypeError(
+                f"{self.__name__} is a {fn.kind}: a trigger is a function of its own, which"
+                " @workflow(on=...) names"
+            )
+        if names and (
+            parameters.kinds[names[0]] > _POSITIONAL_OR_KEYWORD
+            or not isinstance(parameters.defaults.get(names[0]), (dict, type(None)))
+        ):
+            raise TypeError(
+                f"the parameter of the trigger {self.__name__} gets a dict that the mesh keeps:"
+                f" write def {self.__name__}(state), and state.get({names[0]!r})"
+            )
         _needs_defaults(f"the trigger {self.__name__} gets only its state", parameters, names[1:])
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
@@ -111,8 +124,12 @@ def new_files(
     if not patterns:
         raise TypeError('new_files() needs a pattern, such as "/drop/*.csv"')
     texts = [_pattern(pattern) for pattern in patterns]
-    if marker is not None and (not isinstance(marker, str) or not marker.strip(".") or "/" in marker or "*" in marker):
-        raise ValueError(f"marker is an ending such as '.done' or a name such as '_SUCCESS', not {marker!r}")
+    if marker is not None and (
+        not isinstance(marker, str) or not marker.strip(".") or "/" in marker or "*" in marker
+    ):
+        raise ValueError(
+            f"marker is an ending such as '.done' or a name such as '_SUCCESS', not {marker!r}"
+        )
     if rest is None:
         rest = 0 if marker or all(text.startswith("s3://") for text in texts) else 10
     if node is not None and (not isinstance(node, str) or not node):
@@ -120,12 +137,27 @@ def new_files(
     if identity not in ("path", "content"):
         raise ValueError(f"identity is 'path' or 'content', not {identity!r}")
     return Source(
-        "files", texts, node=node, every=_every(every), rest=milliseconds("rest", rest), marker=marker, batch=_batch(batch), skipExisting=not existing,
-        exclude=_exclusions(exclude), byContent=identity == "content", **_common(name, expect),
-    )  # fmt: skip
+        "files",
+        texts,
+        node=node,
+        every=_every(every),
+        rest=milliseconds("rest", rest),
+        marker=marker,
+        batch=_batch(batch),
+        skipExisting=not existing,
+        exclude=_exclusions(exclude),
+        byContent=identity == "content",
+        **_common(name, expect),
+    )
 
 
-def finished(*workflows: str | Target[..., Any], failed: bool = False, result: bool = True, name: str | None = None, expect: str | None = None) -> Source:
+def finished(
+    *workflows: str | Target[..., Any],
+    failed: bool = False,
+    result: bool = True,
+    name: str | None = None,
+    expect: str | None = None,
+) -> Source:
     """Starts a workflow each time that a run of another one has succeeded:
     `@workflow(on=finished("etl.load"))`.
 
@@ -141,7 +173,13 @@ def finished(*workflows: str | Target[..., Any], failed: bool = False, result: b
     """
     if not workflows:
         raise TypeError('finished() needs a workflow, such as "etl.load"')
-    return Source("finished", [_workflow_name(each) for each in workflows], failed=bool(failed), bare=not result, **_common(name, expect))
+    return Source(
+        "finished",
+        [_workflow_name(each) for each in workflows],
+        failed=bool(failed),
+        bare=not result,
+        **_common(name, expect),
+    )
 
 
 def trigger(
@@ -179,8 +217,17 @@ def trigger(
     """
     limit = milliseconds("timeout", timeout)
     if not 0 < limit <= 30 * 60_000:
-        raise ValueError(f"the timeout of a trigger is at most 30 minutes, and not 0: {timeout!r}. Leave long work to the workflow")
-    settings = dict(every=_every(every), timeout=limit, batch=_batch(batch), requires=tags(requires), secrets=list(secret_names(secrets)))
+        raise ValueError(
+            f"the timeout of a trigger is at most 30 minutes, and not 0: {timeout!r}. Leave long"
+            " work to the workflow"
+        )
+    settings = dict(
+        every=_every(every),
+        timeout=limit,
+        batch=_batch(batch),
+        requires=tags(requires),
+        secrets=list(secret_names(secrets)),
+    )
     settings.update(_common(name, expect))
     if fn is not None and not callable(fn):
         raise TypeError(f"trigger() takes its options by name: write @trigger(every={fn!r})")
@@ -189,7 +236,10 @@ def trigger(
         made = Trigger(fn, **settings)
         made.remember = milliseconds("remember", remember)
         if made.remember and made.has_state:
-            raise TypeError(f"remember is for a function without a parameter: {made.__name__} decides with its state what is new")
+            raise TypeError(
+                f"remember is for a function without a parameter: {made.__name__} decides with its"
+                " state what is new"
+            )
         return made
 
     # Type checkers treat a call of a Trigger as Any.
@@ -206,22 +256,44 @@ def expects(on: object) -> bool:
 def started_by(on: object, decorator: Decorator, calendar: dict[str, object]) -> Decorator:
     """Wraps the decorator of a workflow with on=. calendar has the settings for expect=."""
     if isinstance(on, (list, tuple)):
-        raise TypeError("on= takes one trigger. new_files() and finished() take several patterns or workflows; for other mixtures, write a small workflow for each")
+        raise TypeError(
+            "on= takes one trigger. new_files() and finished() take several patterns or workflows;"
+            " for other mixtures, write a small workflow for each"
+        )
     if isinstance(on, Target):
         raise TypeError(f"write on=finished({on.name}) to start when that has finished")
     if not isinstance(on, Source):
-        raise TypeError(f"on= takes new_files(...), new_mail(...), new_rows(...), finished(...) or a function with @trigger, not {on!r}")
+        raise TypeError(
+            "on= takes new_files(...), new_mail(...), new_rows(...), finished(...) or a function"
+            f" with @trigger, not {on!r}"
+        )
 
     def decorate(fn: Any) -> Any:
         target = decorator(fn)
         names, bare = list(target.parameters.kinds), on.settings.get("bare")
         if target.refusal:
             return target
-        if names and not bare and target.parameters.kinds[names[0]] not in (_POSITIONAL_OR_KEYWORD - 1, _POSITIONAL_OR_KEYWORD, _KEYWORD_ONLY):
-            raise TypeError(f"{target.name} has a trigger, so it needs an ordinary first parameter for what is new")
-        if on.settings["kind"] == "finished" and {target.name, f"{target.module}/{target.name}"} & set(on.settings["what"]):
-            raise ValueError(f"{target.name} would start itself forever: use recurrent=True or a schedule for that")
-        _needs_defaults(f"{target.name} has a trigger", target.parameters, names if bare else names[1:])
+        if (
+            names
+            and not bare
+            and target.parameters.kinds[names[0]]
+            not in (_POSITIONAL_OR_KEYWORD - 1, _POSITIONAL_OR_KEYWORD, _KEYWORD_ONLY)
+        ):
+            raise TypeError(
+                f"{target.name} has a trigger, so it needs an ordinary first parameter for what"
+                " is new"
+            )
+        if on.settings["kind"] == "finished" and {
+            target.name,
+            f"{target.module}/{target.name}",
+        } & set(on.settings["what"]):
+            raise ValueError(
+                f"{target.name} would start itself forever: use recurrent=True or a schedule for"
+                " that"
+            )
+        _needs_defaults(
+            f"{target.name} has a trigger", target.parameters, names if bare else names[1:]
+        )
         target.on = on
         if calendar:
             target.on = copy.copy(on)  # other workflows may share it
@@ -243,7 +315,10 @@ def _pattern(pattern: object) -> str:
         raise TypeError(f'a pattern is a string or a Path, such as "/drop/*.csv", not {pattern!r}')
     text = os.path.expanduser(text)
     if not text.startswith(("/", "s3://")):
-        raise ValueError(f"{text!r} has to begin with / or s3://, because each node has another current directory. Beside the module, it is Path(__file__).parent / {text!r}")
+        raise ValueError(
+            f"{text!r} has to begin with / or s3://, because each node has another current"
+            f" directory. Beside the module, it is Path(__file__).parent / {text!r}"
+        )
     return text
 
 
@@ -251,7 +326,10 @@ def _exclusions(exclude: object) -> list[str]:
     given: Sequence[Any] = exclude if isinstance(exclude, (list, tuple)) else [exclude]
     texts = [os.fspath(each) if isinstance(each, os.PathLike) else each for each in given]
     if not all(isinstance(text, str) and text for text in texts):
-        raise TypeError(f'exclude is a pattern or a list of patterns, such as ["done", "*.bak"], not {exclude!r}')
+        raise TypeError(
+            'exclude is a pattern or a list of patterns, such as ["done", "*.bak"], not'
+            f" {exclude!r}"
+        )
     return [os.path.expanduser(text) if text.startswith("~/") else text for text in texts]
 
 
@@ -270,7 +348,9 @@ def _workflow_name(given: object) -> str:
     if isinstance(given, Target):
         return f"{given.module}/{given.name}"
     if not isinstance(given, str) or not given:
-        raise TypeError(f'finished() takes workflows, or their names such as "etl.load", not {given!r}')
+        raise TypeError(
+            f'finished() takes workflows, or their names such as "etl.load", not {given!r}'
+        )
     return given if "/" in given else "/".join(given.rsplit(".", 1))
 
 
@@ -296,8 +376,15 @@ def _takes_files(target: Target[..., Any]) -> bool:
     from coflux._signatures._annotations import _evaluated, _raw
 
     def names_files(annotation: object) -> bool:
-        own = isinstance(annotation, type) and annotation.__module__.startswith("coflux") and annotation.__name__ in ("File", "Asset")
+        own = (
+            isinstance(annotation, type)
+            and annotation.__module__.startswith("coflux")
+            and annotation.__name__ in ("File", "Asset")
+        )
         return own or any(names_files(part) for part in typing.get_args(annotation))
 
     fn = unwrapped(target.fn)
-    return any(names_files(_evaluated(_raw(fn).get(name), fn)) for name in list(target.parameters.kinds)[:1])
+    return any(
+        names_files(_evaluated(_raw(fn).get(name), fn))
+        for name in list(target.parameters.kinds)[:1]
+    )

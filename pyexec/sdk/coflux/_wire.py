@@ -42,7 +42,9 @@ def write_file(data: bytes | bytearray, directory: str, suffix: str) -> str:
     """Writes a new file, which the engine takes over when it is sent."""
     if not os.path.isdir(directory):  # created on first use
         os.makedirs(directory, 0o700, exist_ok=True)
-    path = os.path.join(directory, f"coflux_{os.getpid()}_{next(_files)}_{os.urandom(4).hex()}{suffix}")
+    path = os.path.join(
+        directory, f"coflux_{os.getpid()}_{next(_files)}_{os.urandom(4).hex()}{suffix}"
+    )
     with open(path, "xb", opener=_private) as file:
         file.write(data)
     return path

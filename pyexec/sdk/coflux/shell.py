@@ -25,14 +25,20 @@ _TESTS = re.compile(rf"""(?:\s*(?:test|\[\[?)\s(?:[^'"\\&;\n]|{_QUOTED})*&&)+"""
 
 # Matches what may run even if a test is false. In a command that depends on the test, a shell
 # keyword follows each semicolon.
-_REGARDLESS = re.compile(r"\n|\|\||(?:;|(?<![>&])&(?![>&]))\s*(?!\s|$|\}|(?:then|elif|else|fi|do|done|esac)\b)")
+_REGARDLESS = re.compile(
+    r"\n|\|\||(?:;|(?<![>&])&(?![>&]))\s*(?!\s|$|\}|(?:then|elif|else|fi|do|done|esac)\b)"
+)
 
 
 class CommandFailed(subprocess.CalledProcessError):
     """Its message starts with the command's last line on stderr, which is usually the reason."""
 
     def __str__(self) -> str:
-        return f"{self.stderr} (exit status {self.returncode})" if self.stderr and self.returncode > 0 else super().__str__()
+        return (
+            f"{self.stderr} (exit status {self.returncode})"
+            if self.stderr and self.returncode > 0
+            else super().__str__()
+        )
 
 
 @workflow
@@ -47,7 +53,11 @@ def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
     from coflux import _background
 
     user = pwd.getpwuid(os.getuid())
-    variables = _machine() | {"HOME": user.pw_dir, "USER": user.pw_name, "SHELL": "/bin/sh", "PATH": "/usr/bin:/bin"} | env
+    variables = (
+        _machine()
+        | {"HOME": user.pw_dir, "USER": user.pw_name, "SHELL": "/bin/sh", "PATH": "/usr/bin:/bin"}
+        | env
+    )
     variables["LOGNAME"] = user.pw_name  # cron does not let jobs override it
     home = variables["HOME"] if os.path.isdir(variables["HOME"]) else "/"
     tests = _TESTS.match(command)
@@ -60,7 +70,9 @@ def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
         if tests:
             # Exit status 1 may also come from the command after the tests.
             text = f"{tests[0]} : > {shlex.quote(passed)} && {command[tests.end() :]}"
-        status, last = _background.run([variables["SHELL"], "-c", text], env=variables, cwd=home, stdin=given)
+        status, last = _background.run(
+            [variables["SHELL"], "-c", text], env=variables, cwd=home, stdin=given
+        )
         if status == 1 and tests and not os.path.exists(passed):
             print("its test was false, so there was nothing to do")
             return
@@ -86,7 +98,9 @@ def _machine() -> dict[str, str]:
         except OSError:
             continue
         for line in lines:
-            variable, equals, value = line.partition("#")[0].strip().removeprefix("export ").partition("=")
+            variable, equals, value = (
+                line.partition("#")[0].strip().removeprefix("export ").partition("=")
+            )
             if equals and variable.isidentifier():
                 quoted = len(value) > 1 and value[0] == value[-1] and value[0] in "\"'"
                 found[variable] = value[1:-1] if quoted else value

@@ -62,7 +62,11 @@ class EngineTest(unittest.TestCase):
 
     def submitted(self, params):
         self.children += 1
-        return {"execution_id": f"R:{self.children + 1}:1", "module": params["module"], "target": params["target"]}
+        return {
+            "execution_id": f"R:{self.children + 1}:1",
+            "module": params["module"],
+            "target": params["target"],
+        }
 
     def sent(self, method):
         """What was said under the method so far; notifications sent before are in it."""
@@ -72,4 +76,9 @@ class EngineTest(unittest.TestCase):
 
 
 def outcome(winner=0, value=None, **other):
-    return {"winner": winner, "status": "ok", "value": {"type": "inline", "format": "json", "value": value}, **other}
+    return {
+        "winner": winner,
+        "status": "ok",
+        "value": {"type": "inline", "format": "json", "value": value},
+        **other,
+    }

@@ -18,28 +18,73 @@ PACKAGE = Path(__file__).parent.parent / "coflux"
 SECTIONS = {
     "Tasks and workflows": ["task", "workflow", "stub", "Target"],
     "Options": ["Retries", "Cache", "Defer", "Streams"],
-    "Waiting for calls": ["Execution", "Handle", "select", "cancel", "group", "suspense", "suspend"],
+    "Waiting for calls": [
+        "Execution",
+        "Handle",
+        "select",
+        "cancel",
+        "group",
+        "suspense",
+        "suspend",
+    ],
     "Time": ["sleep", "asleep", "now"],
     "Streams": ["stream", "Stream", "StreamIterator"],
     "Checkpoints": ["Checkpoint", "flush"],
     "Schedules": ["scheduled_time"],
     "Triggers": ["new_files", "new_mail", "Mail", "new_rows", "trigger", "Skipped", "finished"],
     "Errors": [
-        "ExecutionError", "ExecutionTerminated", "ExecutionCancelled", "ExecutionTimeout", "ExecutionAbandoned", "ExecutionCrashed",
-        "StreamSuperseded", "InputDismissed",
+        "ExecutionError",
+        "ExecutionTerminated",
+        "ExecutionCancelled",
+        "ExecutionTimeout",
+        "ExecutionAbandoned",
+        "ExecutionCrashed",
+        "StreamSuperseded",
+        "InputDismissed",
     ],
     "Questions to people": ["Prompt", "Input", "ModelSchema"],
     "Files": ["File", "asset", "Asset", "AssetEntry", "AssetMetadata"],
     "Logs and metrics": [
-        "log_debug", "log_info", "log_warning", "log_error", "progress", "label", "Metric", "MetricGroup", "MetricScale",
+        "log_debug",
+        "log_info",
+        "log_warning",
+        "log_error",
+        "progress",
+        "label",
+        "Metric",
+        "MetricGroup",
+        "MetricScale",
     ],
     "From other programs": ["Client", "Run", "Cost"],
-}  # fmt: skip
+}
 INNER = {"Target": "_target", "Handle": "_handles"}  # which the package does not export
 # By the package alone.
-MADE = ("Target", "Handle", "Run", "Execution", "Input", "Asset", "AssetEntry", "AssetMetadata", "ModelSchema", "Stream", "StreamIterator")
-INTERNAL = ("Target.definition", "Target.problem", "Cache.wire", "Target.wire", "Defer.wire", "Retries.wire", "Streams.wire", "Retries.accepts", "Handle.add_done_callback",
-            "MetricGroup.wire", "MetricScale.wire")  # fmt: skip
+MADE = (
+    "Target",
+    "Handle",
+    "Run",
+    "Execution",
+    "Input",
+    "Asset",
+    "AssetEntry",
+    "AssetMetadata",
+    "ModelSchema",
+    "Stream",
+    "StreamIterator",
+)
+INTERNAL = (
+    "Target.definition",
+    "Target.problem",
+    "Cache.wire",
+    "Target.wire",
+    "Defer.wire",
+    "Retries.wire",
+    "Streams.wire",
+    "Retries.accepts",
+    "Handle.add_done_callback",
+    "MetricGroup.wire",
+    "MetricScale.wire",
+)
 
 HEAD = """# Python reference
 
@@ -60,7 +105,9 @@ def main() -> None:
     listed = [name for names in SECTIONS.values() for name in names]
     missing = [name for name in exported if name not in listed and name != "__version__"]
     if missing:
-        raise Problem(f"{', '.join(missing)} is in no section: add it to SECTIONS in pyexec/sdk/tests/reference.py")
+        raise Problem(
+            f"{', '.join(missing)} is in no section: add it to SECTIONS in pyexec/sdk/tests/reference.py"
+        )
     out = [HEAD]
     for section, names in SECTIONS.items():
         out.append(f"\n## {section}\n")
@@ -94,10 +141,16 @@ def describe(name: str, node: ast.AST) -> str:
     if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
         return f"\n### {name}\n\n{signature(name, node)}{text(name, node, arguments(node))}"
     assert isinstance(node, ast.ClassDef)
-    methods = [each for each in node.body if isinstance(each, (ast.FunctionDef, ast.AsyncFunctionDef))]
+    methods = [
+        each for each in node.body if isinstance(each, (ast.FunctionDef, ast.AsyncFunctionDef))
+    ]
     made = next((each for each in methods if each.name == "__init__"), None)
     bases = [ast.unparse(base).partition("[")[0] for base in node.bases]
-    bases = [base for base in bases if base not in ("_Frozen", "Generic", "Protocol", "NamedTuple", "Exception")]
+    bases = [
+        base
+        for base in bases
+        if base not in ("_Frozen", "Generic", "Protocol", "NamedTuple", "Exception")
+    ]
     out = f"\n### {name}\n\n"
     known = arguments(made) if made else fields(node)
     if name in MADE or name in SECTIONS["Errors"]:
@@ -120,7 +173,11 @@ def describe(name: str, node: ast.AST) -> str:
 
 
 def article(base: str) -> str:
-    link = f"[{base}](#{base.lower()})" if base in {name for names in SECTIONS.values() for name in names} else f"`{base}`"
+    link = (
+        f"[{base}](#{base.lower()})"
+        if base in {name for names in SECTIONS.values() for name in names}
+        else f"`{base}`"
+    )
     return f"{'an' if base[0] in 'AEIOU' else 'a'} {link}"
 
 
@@ -129,12 +186,18 @@ def arguments(node: ast.FunctionDef | ast.AsyncFunctionDef) -> list[tuple[str, s
     given = node.args
     plain = [*given.posonlyargs, *given.args]
     defaults = [None] * (len(plain) - len(given.defaults)) + list(given.defaults)
-    out = [(each.arg, source(each.annotation), source(default)) for each, default in zip(plain, defaults)]
+    out = [
+        (each.arg, source(each.annotation), source(default))
+        for each, default in zip(plain, defaults)
+    ]
     if given.vararg:
         out.append((f"*{given.vararg.arg}", "", ""))
     elif given.kwonlyargs:
         out.append(("*", "", ""))
-    out += [(each.arg, source(each.annotation), source(default)) for each, default in zip(given.kwonlyargs, given.kw_defaults)]
+    out += [
+        (each.arg, source(each.annotation), source(default))
+        for each, default in zip(given.kwonlyargs, given.kw_defaults)
+    ]
     if given.kwarg:
         out.append((f"**{given.kwarg.arg}", "", ""))
     return [each for each in out if each[0] not in ("self", "cls") and not each[0].startswith("_")]
@@ -148,7 +211,9 @@ def fields(node: ast.ClassDef) -> list[tuple[str, str, str]]:
             default = each.value
             if isinstance(default, ast.Call):  # field(default=..., kw_only=True)
                 options = {keyword.arg: keyword.value for keyword in default.keywords}
-                default = options.get("default") or (ast.Name("...") if "default_factory" in options else None)
+                default = options.get("default") or (
+                    ast.Name("...") if "default_factory" in options else None
+                )
                 if not starred and "kw_only" in options:
                     starred = True
                     out.append(("*", "", ""))
@@ -192,7 +257,11 @@ def text(name: str, node: ast.AST, known: list[tuple[str, str, str]]) -> str:
             if not in_list:
                 out.append("")
             hint, default = types[word]
-            more = (f" (`{hint}`" + (f", default `{default}`" if default else "") + ")") if hint else ""
+            more = (
+                (f" (`{hint}`" + (f", default `{default}`" if default else "") + ")")
+                if hint
+                else ""
+            )
             out.append(f"* `{word}`{more}: {prose(rest)}")
             in_list = True
         elif in_list and line.startswith("    "):
@@ -210,15 +279,22 @@ def text(name: str, node: ast.AST, known: list[tuple[str, str, str]]) -> str:
         out.append("```")
     silent = [each for each, *_ in known if each not in explained and not each.startswith("*")]
     if silent:
-        raise Problem(f"the docstring of {name} does not explain {', '.join(silent)}: add a line '{silent[0]}: ...'")
-    return re.sub(r"\n{3,}", "\n\n", "\n".join(out).strip("\n") + "\n").replace("\n\n```\n", "\n```\n")
+        raise Problem(
+            f"the docstring of {name} does not explain {', '.join(silent)}: add a line '{silent[0]}: ...'"
+        )
+    return re.sub(r"\n{3,}", "\n\n", "\n".join(out).strip("\n") + "\n").replace(
+        "\n\n```\n", "\n```\n"
+    )
 
 
 def prose(line: str) -> str:
     """What is code in a sentence is marked: calls, and names with an underscore."""
     parts = re.split(r"(`[^`]*`)", line)
     pattern = r"(?<![\w.\"])((?:[A-Za-z_][\w.]*\([^() ]*\))|\w*[a-z]_\w+|@\w+(?:\([^)]*\))?)"
-    parts[::2] = [re.sub(pattern, r"`\1`", part).replace("*", r"\*").replace("<", "&lt;") for part in parts[::2]]
+    parts[::2] = [
+        re.sub(pattern, r"`\1`", part).replace("*", r"\*").replace("<", "&lt;")
+        for part in parts[::2]
+    ]
     return "".join(parts)
 
 

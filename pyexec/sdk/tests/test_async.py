@@ -28,7 +28,13 @@ class AsyncTest(EngineTest):
 
     def test_calls_and_handles_can_be_awaited(self):
         async def main():
-            return [await fetch(1), await fetch.submit(1), await plain.submit(1), await asyncio.create_task(fetch(1)), plain(1)]
+            return [
+                await fetch(1),
+                await fetch.submit(1),
+                await plain.submit(1),
+                await asyncio.create_task(fetch(1)),
+                plain(1),
+            ]
 
         self.assertEqual(asyncio.run(main()), [f"R:{n}:1" for n in range(2, 7)])
 
@@ -52,7 +58,9 @@ class AsyncTest(EngineTest):
             await asyncio.gather(*[call(i) for i in range(10)])
 
         asyncio.run(main())
-        self.assertEqual([method for method, _ in self.said], 10 * ["submit_execution"] + 10 * ["select"])
+        self.assertEqual(
+            [method for method, _ in self.said], 10 * ["submit_execution"] + 10 * ["select"]
+        )
 
     def test_several_may_await_one_handle(self):
         async def wait(handle):
@@ -68,16 +76,23 @@ class AsyncTest(EngineTest):
         async def main(wait):
             return await wait([plain.submit(1)])
 
-        for wait in (concurrent.futures.wait, lambda handles: next(concurrent.futures.as_completed(handles))):
+        for wait in (
+            concurrent.futures.wait,
+            lambda handles: next(concurrent.futures.as_completed(handles)),
+        ):
             with self.assertRaisesRegex(TypeError, r"use coflux.select\(handles\)"):
                 wait([plain.submit(1)])
         if sys.version_info >= (3, 11):  # before, asyncio.wait makes the tasks itself
             with self.assertRaisesRegex(TypeError, r"give it asyncio.ensure_future\(handle\)"):
                 asyncio.run(main(asyncio.wait))
-        done, _ = asyncio.run(main(lambda handles: asyncio.wait([asyncio.ensure_future(handle) for handle in handles])))
+        done, _ = asyncio.run(
+            main(
+                lambda handles: asyncio.wait([asyncio.ensure_future(handle) for handle in handles])
+            )
+        )
         self.assertEqual(len(done), 1)
 
-    def test_the_loop_goes_on_meanwhile(self):
+    def test_the_event_loop_is_not_blocked(self):
         gate = threading.Event()
         self.answers["select"] = lambda params: gate.wait(60) and outcome(value=1)
 

@@ -25,7 +25,9 @@ class SubmitTest(EngineTest):
         self.assertIn("being submitted", repr(handles[0]))
         gate.set()
         self.assertEqual([handle.id for handle in handles], ["R:2:1", "R:3:1", "R:4:1"])
-        self.assertEqual([p["arguments"][0]["value"] for p in self.sent("submit_execution")], [0, 1, 2])
+        self.assertEqual(
+            [p["arguments"][0]["value"] for p in self.sent("submit_execution")], [0, 1, 2]
+        )
 
     def test_what_is_sent(self):
         with cf.group("g"):
@@ -36,16 +38,33 @@ class SubmitTest(EngineTest):
         flow.with_retries(0).with_timeout(5).submit()
         sent = self.sent("submit_execution")
         inline = {"type": "inline", "format": "json", "references": []}
-        self.assertEqual(sent[0], {
-            "module": __name__, "target": "add", "type": "task", "group_id": 0, "memo": True, "retries": {"limit": 2},
-            "arguments": [{**inline, "value": 1}, {**inline, "value": 2}],
-        })
-        self.assertEqual(sent[2]["arguments"][0]["references"], [["execution", "R:3:1", __name__, "add"]])
-        self.assertEqual((sent[2]["group_id"], sent[2]["memo"], "retries" in sent[2]), (1, False, False))
-        self.assertEqual(sent[3], {"module": __name__, "target": "flow", "type": "workflow", "arguments": []})
+        self.assertEqual(
+            sent[0],
+            {
+                "module": __name__,
+                "target": "add",
+                "type": "task",
+                "group_id": 0,
+                "memo": True,
+                "retries": {"limit": 2},
+                "arguments": [{**inline, "value": 1}, {**inline, "value": 2}],
+            },
+        )
+        self.assertEqual(
+            sent[2]["arguments"][0]["references"], [["execution", "R:3:1", __name__, "add"]]
+        )
+        self.assertEqual(
+            (sent[2]["group_id"], sent[2]["memo"], "retries" in sent[2]), (1, False, False)
+        )
+        self.assertEqual(
+            sent[3], {"module": __name__, "target": "flow", "type": "workflow", "arguments": []}
+        )
         # Not the registered retries.
         self.assertEqual(sent[4], {**sent[3], "retries": None, "timeout": 5000})
-        self.assertEqual(self.sent("register_group"), [{"group_id": 0, "name": "g"}, {"group_id": 1, "name": None}])
+        self.assertEqual(
+            self.sent("register_group"),
+            [{"group_id": 0, "name": "g"}, {"group_id": 1, "name": None}],
+        )
 
     def test_arguments_keep_their_order_and_equal_ones_have_equal_keys(self):
         for value in ({"b": [{2: 3, 1: 4}], "a": {2, 1}}, {"b": [{1: 4, 2: 3}], "a": {1, 2}}):
@@ -56,19 +75,31 @@ class SubmitTest(EngineTest):
         self.assertEqual(one["value"]["items"][1][0]["items"], [2, 3, 1, 4])
 
     def test_an_argument_that_cannot_be_passed_is_named(self):
-        with self.assertRaisesRegex(TypeError, r"^add\(\) was given a generator, which cannot leave its process: use list"):
+        with self.assertRaisesRegex(
+            TypeError, r"^add\(\) was given a generator, which cannot leave its process: use list"
+        ):
             add.submit(n for n in range(3))
 
     def test_refusals_raise_where_the_id_is_needed_each_time(self):
-        self.answers["submit_execution"] = lambda params: (_ for _ in ()).throw(Refusal("submit_error", "no"))
+        self.answers["submit_execution"] = lambda params: (_ for _ in ()).throw(
+            Refusal("submit_error", "no")
+        )
         handle = add.submit(1)
-        for use in (lambda: handle.id, handle.result, handle.poll, handle.cancel, lambda: add.submit(handle)):
+        for use in (
+            lambda: handle.id,
+            handle.result,
+            handle.poll,
+            handle.cancel,
+            lambda: add.submit(handle),
+        ):
             with self.assertRaisesRegex(RuntimeError, "^submit_error: no$"):
                 use()
         self.context.settle()  # it was heard already
 
     def test_refusals_raise_at_the_end(self):
-        self.answers["submit_execution"] = lambda params: (_ for _ in ()).throw(Refusal("submit_error", "x is not supported yet"))
+        self.answers["submit_execution"] = lambda params: (_ for _ in ()).throw(
+            Refusal("submit_error", "x is not supported yet")
+        )
         add.submit(1)
         with self.assertRaisesRegex(NotImplementedError, "^submit_error: x is not supported yet$"):
             self.context.settle()
@@ -103,7 +134,6 @@ class SubmitTest(EngineTest):
         cf.log_info("outer")
         self.assertEqual([log["template"] for log in self.sent("log")], ["outer", "from within"])
 
-
     def test_log_values_that_cannot_be_passed(self):
         loop: list = []
         loop.append(loop)
@@ -125,7 +155,9 @@ class SubmitTest(EngineTest):
         self.context.settle()
         said = [log["template"].lstrip("x") for log in self.sent("log")]
         for n in range(8):
-            self.assertEqual([text for text in said if text.startswith(f"{n} ")], [f"{n} {i}" for i in range(50)])
+            self.assertEqual(
+                [text for text in said if text.startswith(f"{n} ")], [f"{n} {i}" for i in range(50)]
+            )
         self.assertEqual(self.children, 400)
 
 
@@ -142,9 +174,13 @@ class HandleTest(EngineTest):
         one.result().append(2)
         self.assertEqual((two.result(), two.poll()), ([1], [1]))
         handles = [{"type": "execution", "id": "R:9:1"}]
-        self.assertEqual(self.sent("select"), [
-            {"handles": handles, "suspend": False, "timeout_ms": 500}, {"handles": handles, "suspend": True},
-        ])
+        self.assertEqual(
+            self.sent("select"),
+            [
+                {"handles": handles, "suspend": False, "timeout_ms": 500},
+                {"handles": handles, "suspend": True},
+            ],
+        )
 
     def test_exceptions(self):
         for status, kind, text in [
@@ -155,25 +191,53 @@ class HandleTest(EngineTest):
             ("odd", RuntimeError, "unknown select status: odd"),
         ]:
             self.select_gives({"winner": 0, "status": status})
-            for call in (cf.Execution(status, "m", "t").result, cf.Execution(status, "m", "t").poll):
+            for call in (
+                cf.Execution(status, "m", "t").result,
+                cf.Execution(status, "m", "t").poll,
+            ):
                 with self.assertRaisesRegex(kind, f"^{text}$"):
                     call()
-        self.select_gives({"winner": 0, "status": "timeout", "error": {"type": "", "message": "clean took longer than its timeout of 2s"}})
-        with self.assertRaisesRegex(cf.ExecutionTimeout, "^execution timed out: clean took longer than its timeout of 2s$"):
+        self.select_gives(
+            {
+                "winner": 0,
+                "status": "timeout",
+                "error": {"type": "", "message": "clean took longer than its timeout of 2s"},
+            }
+        )
+        with self.assertRaisesRegex(
+            cf.ExecutionTimeout, "^execution timed out: clean took longer than its timeout of 2s$"
+        ):
             cf.Execution("late", "m", "t").result()
-        self.select_gives({"winner": 0, "status": "crashed", "error": {"type": "internal", "message": "EOF: the process ended without a result (killed)"}})
+        self.select_gives(
+            {
+                "winner": 0,
+                "status": "crashed",
+                "error": {
+                    "type": "internal",
+                    "message": "EOF: the process ended without a result (killed)",
+                },
+            }
+        )
         with self.assertRaisesRegex(cf.ExecutionCrashed, "^the process ended without a result"):
             cf.Execution("R:2:1", "m", "t").result()
-        self.select_gives({"winner": 0, "status": "abandoned", "error": {"type": "", "message": "node c died"}})
-        with self.assertRaisesRegex(cf.ExecutionAbandoned, "^execution was abandoned: node c died$"):
+        self.select_gives(
+            {"winner": 0, "status": "abandoned", "error": {"type": "", "message": "node c died"}}
+        )
+        with self.assertRaisesRegex(
+            cf.ExecutionAbandoned, "^execution was abandoned: node c died$"
+        ):
             cf.Execution("lost", "m", "t").result()
-        self.select_gives({"winner": 0, "status": "error", "error": {"type": "builtins.KeyError", "message": "k"}})
+        self.select_gives(
+            {"winner": 0, "status": "error", "error": {"type": "builtins.KeyError", "message": "k"}}
+        )
         with self.assertRaises(KeyError) as caught:
             cf.Execution("e", "m", "t").result()
         self.assertIsInstance(caught.exception, cf.ExecutionError)
 
     def test_refused_waits(self):
-        self.answers["select"] = lambda params: (_ for _ in ()).throw(Refusal("not_found", "no such execution"))
+        self.answers["select"] = lambda params: (_ for _ in ()).throw(
+            Refusal("not_found", "no such execution")
+        )
         with self.assertRaisesRegex(RuntimeError, "^not_found: no such execution$"):
             cf.Execution("x", "m", "t").result()
 
@@ -183,9 +247,13 @@ class HandleTest(EngineTest):
             def model_validate(cls, raw):
                 return ("model", raw)
 
-        self.select_gives(*[outcome(value={"type": "set", "items": [1]})] * 2, *[outcome(value="2024-05-01")] * 2)
+        self.select_gives(
+            *[outcome(value={"type": "set", "items": [1]})] * 2, *[outcome(value="2024-05-01")] * 2
+        )
         self.assertEqual(cf.Input("i1").result(), {"type": "set", "items": [1]})
-        self.assertEqual(cf.Input[Model]("i2").poll(default=3), ("model", {"type": "set", "items": [1]}))
+        self.assertEqual(
+            cf.Input[Model]("i2").poll(default=3), ("model", {"type": "set", "items": [1]})
+        )
         self.assertEqual(cf.Input[datetime.date]("i3").result(), datetime.date(2024, 5, 1))
         self.assertEqual(cf.Input[str]("i4").result(), "2024-05-01")
         self.assertEqual(self.sent("select")[0]["handles"], [{"type": "input", "id": "i1"}])
@@ -196,13 +264,27 @@ class HandleTest(EngineTest):
             lambda: sum([handle]), lambda: handle + 1, lambda: "a" + handle, lambda: [*handle], lambda: handle["a"], lambda: len(handle),
             lambda: handle > 1, lambda: max([handle, handle]), lambda: 1 in handle, lambda: int(handle), lambda: -cf.Input("i"),
         ):  # fmt: skip
-            with self.assertRaisesRegex(TypeError, r"^<.*> is a handle, not the value itself: call its result\(\)"):
+            with self.assertRaisesRegex(
+                TypeError, r"^<.*> is a handle, not the value itself: call its result\(\)"
+            ):
                 use()
-        with self.assertRaisesRegex(AttributeError, r"is a handle, not the value itself: call its result\(\) and take 'columns'"):
+        with self.assertRaisesRegex(
+            AttributeError,
+            r"is a handle, not the value itself: call its result\(\) and take 'columns'",
+        ):
             handle.columns
         with self.assertRaisesRegex(TypeError, r"write \[handle\] for one alone"):
             cf.select(handle)
-        self.assertEqual((handle == 1, handle in [handle], {handle: 1}[handle], bool(handle), hasattr(handle, "__array__")), (False, True, 1, True, False))
+        self.assertEqual(
+            (
+                handle == 1,
+                handle in [handle],
+                {handle: 1}[handle],
+                bool(handle),
+                hasattr(handle, "__array__"),
+            ),
+            (False, True, 1, True, False),
+        )
 
     def test_select(self):
         a, b, c = cf.Execution("a", "m", "t"), cf.Input("b"), cf.Execution("c", "m", "t")
@@ -216,10 +298,14 @@ class HandleTest(EngineTest):
         self.assertEqual(cf.select([a, c]), (a, [c]))  # known: nobody is asked
         sent = self.sent("select")
         self.assertEqual(len(sent), 2)
-        self.assertEqual(sent[1], {
-            "handles": [{"type": "execution", "id": "a"}, {"type": "execution", "id": "c"}],
-            "suspend": True, "cancel_remaining": True,
-        })
+        self.assertEqual(
+            sent[1],
+            {
+                "handles": [{"type": "execution", "id": "a"}, {"type": "execution", "id": "c"}],
+                "suspend": True,
+                "cancel_remaining": True,
+            },
+        )
         with self.assertRaisesRegex(ValueError, "^select requires at least one handle$"):
             cf.select([])
         with self.assertRaisesRegex(TypeError, "not str"):
@@ -229,10 +315,13 @@ class HandleTest(EngineTest):
         cf.cancel([])
         cf.cancel([cf.Execution("a", "m", "t"), cf.Input("b")])
         cf.Execution("c", "m", "t").cancel()
-        self.assertEqual(self.sent("cancel"), [
-            {"handles": [{"type": "execution", "id": "a"}, {"type": "input", "id": "b"}]},
-            {"handles": [{"type": "execution", "id": "c"}]},
-        ])
+        self.assertEqual(
+            self.sent("cancel"),
+            [
+                {"handles": [{"type": "execution", "id": "a"}, {"type": "input", "id": "b"}]},
+                {"handles": [{"type": "execution", "id": "c"}]},
+            ],
+        )
 
     def test_suspense(self):
         self.answers["select"] = lambda params: None
@@ -248,12 +337,17 @@ class HandleTest(EngineTest):
         self.assertEqual(sent, [(1500, True), (0, True), (0, False)])
 
     def test_suspend(self):
-        self.answers["suspend"] = lambda params: (_ for _ in ()).throw(Refusal("suspend_error", "not supported yet"))
+        self.answers["suspend"] = lambda params: (_ for _ in ()).throw(
+            Refusal("suspend_error", "not supported yet")
+        )
         at = datetime.datetime(2030, 1, 1, tzinfo=datetime.timezone.utc)
         for delay in (None, 0, -1, at, 3600, datetime.timedelta(hours=1)):
             with self.assertRaisesRegex(NotImplementedError, "^suspend_error: not supported yet$"):
                 cf.suspend(delay)
-        self.assertEqual([p.get("delay") for p in self.sent("suspend")], [None, None, None, None, 3600_000, 3600_000])
+        self.assertEqual(
+            [p.get("delay") for p in self.sent("suspend")],
+            [None, None, None, None, 3600_000, 3600_000],
+        )
         sent = [p.get("execute_after") for p in self.sent("suspend")]
         self.assertEqual(sent[:4], [None, None, None, 1893456000000])
         now = datetime.datetime.now().timestamp() * 1000

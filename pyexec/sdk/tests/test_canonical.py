@@ -85,16 +85,39 @@ def with_sets():
     for node in graph:
         node.others = set(graph)
     values = [
-        Box(names), Plain([{"k": names}]), Slots(names), Frozen(frozenset(names)), Pair(Box(names), 1), Tags(names), groups,
-        dict.fromkeys(groups), {Frozen(group) for group in groups}, {Plain(name) for name in names}, Box(set(graph)),
-        [Box(names) for _ in range(40)], ValueError(names), collections.deque([names]), collections.defaultdict(set, k=names),
-    ]  # fmt: skip
+        Box(names),
+        Plain([{"k": names}]),
+        Slots(names),
+        Frozen(frozenset(names)),
+        Pair(Box(names), 1),
+        Tags(names),
+        groups,
+        dict.fromkeys(groups),
+        {Frozen(group) for group in groups},
+        {Plain(name) for name in names},
+        Box(set(graph)),
+        [Box(names) for _ in range(40)],
+        ValueError(names),
+        collections.deque([names]),
+        collections.defaultdict(set, k=names),
+    ]
     return values if pydantic is None else [*values, Model(tags=names), Box(Model(tags=names))]
 
 
 def pinned():
     moment = datetime.datetime(2026, 1, 2, tzinfo=datetime.timezone.utc)
-    return Box({"a", 1, 2.5, None}, [pathlib.PurePosixPath("/a"), Color.RED, moment, decimal.Decimal("1.0"), b"x", {"k": ("v" * 600,)}, Slots(1)])
+    return Box(
+        {"a", 1, 2.5, None},
+        [
+            pathlib.PurePosixPath("/a"),
+            Color.RED,
+            moment,
+            decimal.Decimal("1.0"),
+            b"x",
+            {"k": ("v" * 600,)},
+            Slots(1),
+        ],
+    )
 
 
 def copy_of(text):
@@ -115,9 +138,19 @@ class CanonicalTest(unittest.TestCase):
 
     def test_the_hash_seed_does_not_matter(self):
         code = "from test_canonical import *; print([key(value) for value in with_sets()])"
-        path = os.pathsep.join([os.path.dirname(os.path.abspath(__file__)), os.path.dirname(os.path.dirname(coflux.__file__))])
+        path = os.pathsep.join(
+            [
+                os.path.dirname(os.path.abspath(__file__)),
+                os.path.dirname(os.path.dirname(coflux.__file__)),
+            ]
+        )
         first, second = (
-            subprocess.check_output([sys.executable, "-c", code], env={"PYTHONPATH": path, "PYTHONHASHSEED": seed}, text=True) for seed in "12"
+            subprocess.check_output(
+                [sys.executable, "-c", code],
+                env={"PYTHONPATH": path, "PYTHONHASHSEED": seed},
+                text=True,
+            )
+            for seed in "12"
         )
         self.assertEqual(first.split(), second.split())
         self.assertNotIn("None", first)
@@ -125,9 +158,18 @@ class CanonicalTest(unittest.TestCase):
     def test_keys_never_change(self):
         """Stored runs depend on them, whatever the Python version."""
         code = "import test_canonical as t; print(t.key(t.pinned())[0])"
-        path = os.pathsep.join([os.path.dirname(os.path.abspath(__file__)), os.path.dirname(os.path.dirname(coflux.__file__))])
-        got = subprocess.check_output([sys.executable, "-c", code], env={"PYTHONPATH": path}, text=True)
-        self.assertEqual(got.strip(), "8149dc892b3b3a5c703a467ba054d64de7ca6a0397e6d809e54da744b6094278")
+        path = os.pathsep.join(
+            [
+                os.path.dirname(os.path.abspath(__file__)),
+                os.path.dirname(os.path.dirname(coflux.__file__)),
+            ]
+        )
+        got = subprocess.check_output(
+            [sys.executable, "-c", code], env={"PYTHONPATH": path}, text=True
+        )
+        self.assertEqual(
+            got.strip(), "8149dc892b3b3a5c703a467ba054d64de7ca6a0397e6d809e54da744b6094278"
+        )
 
     def test_plain_values_need_none(self):
         for value in (1, "a", [1, {"b": 2, "a": {3}}], b"x", datetime.date(2026, 1, 1)):
@@ -141,7 +183,13 @@ class CanonicalTest(unittest.TestCase):
             self.assertIsNotNone(key([1, 2, frozenset("a")], paths))
 
     def test_identity_of_immutable_values_does_not_matter(self):
-        for make in (lambda: copy_of("text"), lambda: copy_of("t" * 999), lambda: tuple([1, 2]), lambda: Frozen(1), lambda: pathlib.Path("a")):
+        for make in (
+            lambda: copy_of("text"),
+            lambda: copy_of("t" * 999),
+            lambda: tuple([1, 2]),
+            lambda: Frozen(1),
+            lambda: pathlib.Path("a"),
+        ):
             one = make()
             self.assert_equal_keys(Box(one, one), Box(make(), make()))
 
@@ -155,12 +203,69 @@ class CanonicalTest(unittest.TestCase):
         items, plain, cycle = [1], Plain(1), []
         cycle.append(cycle)
         self.assert_distinct_keys(
-            *map(Box, (1, 1.0, True, "1", b"1", bytearray(b"1"), [1], (1,), {1}, frozenset({1}), Tags({1}), {1: None}, 0.0, -0.0, None, cycle)),
-            *map(Box, (Color.RED, Color.BLUE, pathlib.Path("1"), pathlib.PurePath("1"), int, str, len, max, ["a", "b"], ["ab"], [["a"], "b"])),
-            *map(Box, (decimal.Decimal("1"), decimal.Decimal("1.0"), {"a": 1, "b": 2}, {"b": 2, "a": 1}, lambda: 1, lambda: 2)),
-            Box(items, items), Box([1], [1]), [plain, plain], [Plain(1), Plain(1)], Plain(1), Slots(1), Slots(2), Frozen(1), Pair(1, 2), Pair(2, 1),
-            collections.OrderedDict(a=1, b=2), collections.OrderedDict(b=2, a=1), ValueError(1), KeyError(1),
-        )  # fmt: skip
+            *map(
+                Box,
+                (
+                    1,
+                    1.0,
+                    True,
+                    "1",
+                    b"1",
+                    bytearray(b"1"),
+                    [1],
+                    (1,),
+                    {1},
+                    frozenset({1}),
+                    Tags({1}),
+                    {1: None},
+                    0.0,
+                    -0.0,
+                    None,
+                    cycle,
+                ),
+            ),
+            *map(
+                Box,
+                (
+                    Color.RED,
+                    Color.BLUE,
+                    pathlib.Path("1"),
+                    pathlib.PurePath("1"),
+                    int,
+                    str,
+                    len,
+                    max,
+                    ["a", "b"],
+                    ["ab"],
+                    [["a"], "b"],
+                ),
+            ),
+            *map(
+                Box,
+                (
+                    decimal.Decimal("1"),
+                    decimal.Decimal("1.0"),
+                    {"a": 1, "b": 2},
+                    {"b": 2, "a": 1},
+                    lambda: 1,
+                    lambda: 2,
+                ),
+            ),
+            Box(items, items),
+            Box([1], [1]),
+            [plain, plain],
+            [Plain(1), Plain(1)],
+            Plain(1),
+            Slots(1),
+            Slots(2),
+            Frozen(1),
+            Pair(1, 2),
+            Pair(2, 1),
+            collections.OrderedDict(a=1, b=2),
+            collections.OrderedDict(b=2, a=1),
+            ValueError(1),
+            KeyError(1),
+        )
 
     def test_a_value_that_cannot_be_walked_keeps_its_ordinary_key(self):
         chain = None
@@ -178,29 +283,62 @@ class CanonicalTest(unittest.TestCase):
         def columns():
             days = pandas.to_datetime(["2026-01-01", "2026-01-02"])
             return {
-                "a": [1, 2], "b": [3, 4], "c": [0.5, None], "d": ["x", copy_of("x")], "e": pandas.Categorical(["u", "v"]), "f": days,
-                "g": days.tz_localize("UTC"), "h": pandas.array([1, None], dtype="Int64"), "i": [{"p", "q"}, None],
-            }  # fmt: skip
+                "a": [1, 2],
+                "b": [3, 4],
+                "c": [0.5, None],
+                "d": ["x", copy_of("x")],
+                "e": pandas.Categorical(["u", "v"]),
+                "f": days,
+                "g": days.tz_localize("UTC"),
+                "h": pandas.array([1, None], dtype="Int64"),
+                "i": [{"p", "q"}, None],
+            }
 
-        whole, used, built = pandas.DataFrame(columns()), pandas.DataFrame(columns()), pandas.DataFrame({"a": [1, 2]})
+        whole, used, built = (
+            pandas.DataFrame(columns()),
+            pandas.DataFrame(columns()),
+            pandas.DataFrame({"a": [1, 2]}),
+        )
         for name, column in columns().items():
             built[name] = column
         repr(used), used.describe(), used.groupby("e", observed=True).size(), used.index.is_unique
-        self.assert_equal_keys(whole, built, used, whole.copy(), pickle.loads(pickle.dumps(built, 5)))
+        self.assert_equal_keys(
+            whole, built, used, whole.copy(), pickle.loads(pickle.dumps(built, 5))
+        )
         self.assert_equal_keys(whole["a"], built["a"])
         noted = whole.copy()
         noted.attrs["unit"] = "m"
         self.assert_distinct_keys(
-            whole, noted, whole[::-1], whole[whole.columns[::-1]], whole.astype({"a": "int32"}), whole.rename_axis("n"), whole.set_index("a"),
-            whole.rename(columns={"a": "z"}), whole.assign(e=whole.e.cat.as_ordered()), whole.assign(h=pandas.array([1, 0], dtype="Int64")),
-            whole.assign(g=whole.g.dt.tz_convert("Asia/Tokyo")), whole.assign(d=["x", "y"]), whole[:0], whole[[]], whole["a"], whole["b"],
-        )  # fmt: skip
+            whole,
+            noted,
+            whole[::-1],
+            whole[whole.columns[::-1]],
+            whole.astype({"a": "int32"}),
+            whole.rename_axis("n"),
+            whole.set_index("a"),
+            whole.rename(columns={"a": "z"}),
+            whole.assign(e=whole.e.cat.as_ordered()),
+            whole.assign(h=pandas.array([1, 0], dtype="Int64")),
+            whole.assign(g=whole.g.dt.tz_convert("Asia/Tokyo")),
+            whole.assign(d=["x", "y"]),
+            whole[:0],
+            whole[[]],
+            whole["a"],
+            whole["b"],
+        )
 
     @unittest.skipIf(pandas is None, "needs numpy")
     def test_arrays(self):
         array = numpy.arange(6).reshape(2, 3)
         self.assert_equal_keys(array[:, ::2], array[:, ::2].copy())
-        self.assert_distinct_keys(array, numpy.asfortranarray(array), array.reshape(3, 2), array.astype("uint64"), array + 1, numpy.ma.array(array))
+        self.assert_distinct_keys(
+            array,
+            numpy.asfortranarray(array),
+            array.reshape(3, 2),
+            array.astype("uint64"),
+            array + 1,
+            numpy.ma.array(array),
+        )
 
 
 class PathTest(unittest.TestCase):
@@ -215,9 +353,24 @@ class PathTest(unittest.TestCase):
         def keys(number):
             paths, cwd, temp, file = self.attempt(number)
             values = [
-                str(file), f"mail {file}.", [1, str(file)], file, file.with_suffix(".pdf"), f"{file}.bak", file.parent, file.parent.name, cwd, temp,
-                f"{cwd}/a", f"{cwd}/b", pathlib.Path(cwd, "a"), {cwd: 1}, {cwd, temp}, Box(f"cp {cwd} {temp}"), "a" * 999 + cwd,
-            ]  # fmt: skip
+                str(file),
+                f"mail {file}.",
+                [1, str(file)],
+                file,
+                file.with_suffix(".pdf"),
+                f"{file}.bak",
+                file.parent,
+                file.parent.name,
+                cwd,
+                temp,
+                f"{cwd}/a",
+                f"{cwd}/b",
+                pathlib.Path(cwd, "a"),
+                {cwd: 1},
+                {cwd, temp},
+                Box(f"cp {cwd} {temp}"),
+                "a" * 999 + cwd,
+            ]
             return [key(value, paths) for value in values]
 
         first = keys(1)
@@ -226,7 +379,14 @@ class PathTest(unittest.TestCase):
         self.assertEqual([local for _, local in first], [False] * 4 + [True] * 13)
 
     def test_the_content_of_a_file_counts(self):
-        keys = [key(str(file), paths) for paths, _, _, file in (self.attempt(1), self.attempt(1, asset="A2"), self.attempt(1, unmodified=False))]
+        keys = [
+            key(str(file), paths)
+            for paths, _, _, file in (
+                self.attempt(1),
+                self.attempt(1, asset="A2"),
+                self.attempt(1, unmodified=False),
+            )
+        ]
         self.assertNotEqual(keys[0], keys[1])
         self.assertEqual(keys[2], (keys[0][0], True))
 

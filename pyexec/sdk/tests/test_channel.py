@@ -46,7 +46,10 @@ class ChannelTest(unittest.TestCase):
     def test_a_blocked_thread_holds_nobody_up(self):
         numbers = [self.channel.request("a", {}) for _ in range(3)]
         results = {}
-        threads = [threading.Thread(target=lambda n=n: results.update({n: self.channel.wait(n)})) for n in numbers]
+        threads = [
+            threading.Thread(target=lambda n=n: results.update({n: self.channel.wait(n)}))
+            for n in numbers
+        ]
         for thread in threads:
             thread.start()
         for number in reversed(numbers):

@@ -18,7 +18,10 @@ def inline(value):
 
 class CheckpointTest(EngineTest):
     def test_what_an_attempt_finds(self):
-        self.context.checkpoints = {"page": inline(4), "done": inline({"type": "set", "items": [1, 2]})}
+        self.context.checkpoints = {
+            "page": inline(4),
+            "done": inline({"type": "set", "items": [1, 2]}),
+        }
         self.assertEqual((page.get(), page.is_set(), cf.Checkpoint("other").get()), (4, True, None))
         self.assertEqual(cf.Checkpoint("done", default=set()).get(), {1, 2})
         self.assertEqual(self.sent("checkpoint_update"), [])
@@ -32,7 +35,10 @@ class CheckpointTest(EngineTest):
         page.reset()
         page.reset()
         self.assertEqual((page.get(), page.is_set()), (1, False))
-        self.assertEqual(self.sent("checkpoint_update"), [{"set": {"page": inline(2)}}, {"set": {"page": inline(None)}}, {"reset": ["page"]}])
+        self.assertEqual(
+            self.sent("checkpoint_update"),
+            [{"set": {"page": inline(2)}}, {"set": {"page": inline(None)}}, {"reset": ["page"]}],
+        )
 
     def test_flush(self):
         self.answers["flush"] = lambda params: {}

@@ -47,7 +47,11 @@ class Mesh:
         if path == "/topics/workspaces":
             return 200, {"W1": {"name": "default", "state": "active"}}
         if path == "/api/nodes":
-            return 200, {"nodes": [{"http": each.address, "state": "alive", "role": "voter"} for each in self.nodes]}
+            return 200, {
+                "nodes": [
+                    {"http": each.address, "state": "alive", "role": "voter"} for each in self.nodes
+                ]
+            }
         if path.startswith("/blobs/"):
             if method == "GET":
                 return 200, self.blobs[path[7:]]
@@ -66,21 +70,41 @@ class Mesh:
         self.polls += 1
         count = 0 if self.polls % 2 else min(4, 10 - first)
         value = {"type": "raw", "references": []}
-        page = {"items": [{"value": {**value, "data": first + n}} for n in range(count)], "next": first + count, "ended": None}
+        page = {
+            "items": [{"value": {**value, "data": first + n}} for n in range(count)],
+            "next": first + count,
+            "ended": None,
+        }
         if first >= 10:
             reason = streamId.partition("_")[0]
-            error = {"type": "builtins.KeyError", "message": "'k'", "frames": []} if reason == "errored" else None
+            error = (
+                {"type": "builtins.KeyError", "message": "'k'", "frames": []}
+                if reason == "errored"
+                else None
+            )
             page["ended"] = {"reason": reason, "error": error}
         return page
 
     def submit_workflow(self, body):
         if body["target"] == "unknown":
-            return 404, {"error": "not_found", "message": 'workflow "m/unknown" does not exist', "hint": "did you mean m/known?"}
+            return 404, {
+                "error": "not_found",
+                "message": 'workflow "m/unknown" does not exist',
+                "hint": "did you mean m/known?",
+            }
         if body["target"] == "picky":
-            return 400, {"error": "bad_request", "message": "picky takes 0 arguments, and 1 were given", "details": {"arguments": "too_many"}}
+            return 400, {
+                "error": "bad_request",
+                "message": "picky takes 0 arguments, and 1 were given",
+                "details": {"arguments": "too_many"},
+            }
         if body["target"] == "late" and not self.refused:
             self.refused = body["requestId"]
-            return 409, {"error": "expired", "message": "the id is too old", "details": {"logTime": "1000"}}
+            return 409, {
+                "error": "expired",
+                "message": "the id is too old",
+                "details": {"logTime": "1000"},
+            }
         run = self.runs.setdefault(body["requestId"], (f"R{len(self.runs)}", body))
         return 200, {"runId": run[0]}
 
@@ -89,24 +113,47 @@ class Mesh:
             self.polls += 1
             self.changed.notify_all()
             over = {}
-            self.changed.wait_for(lambda: over.update(self.over(body["runIds"])) or over, body["timeoutMs"] / 1000)
+            self.changed.wait_for(
+                lambda: over.update(self.over(body["runIds"])) or over, body["timeoutMs"] / 1000
+            )
         standing = {"status": "running", "result": None, "reasons": ["no node serves m/slow"]}
-        return 200, {"runs": over or {run: {**standing, "executionId": f"{run}:1:1"} for run in body["runIds"]}}
+        return 200, {
+            "runs": over
+            or {run: {**standing, "executionId": f"{run}:1:1"} for run in body["runIds"]}
+        }
 
     def over(self, ids):
         for run, body in self.runs.values():
             if run not in ids or body["target"] == "slow" and run not in self.released:
                 continue
             if body["target"] == "fails":
-                error = {"type": "builtins.KeyError", "message": "'k'", "frames": [{"file": "f.py", "line": 3, "name": "fails", "code": "x['k']"}]}
-                yield run, {"status": "failed", "result": {"type": "error", "error": error}, "where": "fails, on node a"}
+                error = {
+                    "type": "builtins.KeyError",
+                    "message": "'k'",
+                    "frames": [{"file": "f.py", "line": 3, "name": "fails", "code": "x['k']"}],
+                }
+                yield (
+                    run,
+                    {
+                        "status": "failed",
+                        "result": {"type": "error", "error": error},
+                        "where": "fails, on node a",
+                    },
+                )
                 continue
             value = json.loads(body["arguments"][0][1])
-            kind = {"type": "raw", "data": value["data"]} if "data" in value else {"type": "blob", "key": value["key"]}
+            kind = (
+                {"type": "raw", "data": value["data"]}
+                if "data" in value
+                else {"type": "blob", "key": value["key"]}
+            )
             result = {"type": "value", "value": {**kind, "references": value["references"]}}
             yield run, {"status": "completed", "result": result, "exact": value["exact"]}
         for run in set(ids) - {run for run, _ in self.runs.values()}:
-            yield run, {"status": "missing", "result": None, "reasons": [f'run "{run}" does not exist']}
+            yield (
+                run,
+                {"status": "missing", "result": None, "reasons": [f'run "{run}" does not exist']},
+            )
 
     def release(self, run):
         with self.changed:
@@ -178,8 +225,14 @@ class ClientTest(unittest.TestCase):
         _, client = self.mesh()
         stream = client.submit("m/echo", [cf.Stream("complete_0")]).result()[0]
         self.assertEqual(list(stream), list(range(10)))
-        self.assertEqual((list(stream.slice(3, 5)), list(stream.partition(4, 1))), ([3, 4], [1, 5, 9]))
-        for reason, kind in {"errored": KeyError, "abandoned": cf.ExecutionAbandoned, "crashed": cf.ExecutionCrashed}.items():
+        self.assertEqual(
+            (list(stream.slice(3, 5)), list(stream.partition(4, 1))), ([3, 4], [1, 5, 9])
+        )
+        for reason, kind in {
+            "errored": KeyError,
+            "abandoned": cf.ExecutionAbandoned,
+            "crashed": cf.ExecutionCrashed,
+        }.items():
             items = iter(client.submit("m/echo", cf.Stream(f"{reason}_0")).result())
             self.assertEqual([next(items) for _ in range(10)], list(range(10)))
             with self.assertRaises(kind):
@@ -187,7 +240,17 @@ class ClientTest(unittest.TestCase):
 
     def test_values_arrive_as_they_were(self):
         _, client = self.mesh()
-        for value in [7, "x", None, {"b": 1, "a": (1, 2)}, b"abc", Point(1, 2), {3: [b"x", Point(3, 4)]}, list(range(30_000)), Point("x" * 9000, 1)]:
+        for value in [
+            7,
+            "x",
+            None,
+            {"b": 1, "a": (1, 2)},
+            b"abc",
+            Point(1, 2),
+            {3: [b"x", Point(3, 4)]},
+            list(range(30_000)),
+            Point("x" * 9000, 1),
+        ]:
             with self.subTest(value=str(value)[:50]):
                 got = client.submit("m/echo", value).result(30)
                 self.assertEqual((got, type(got)), (value, type(value)))
@@ -205,7 +268,9 @@ class ClientTest(unittest.TestCase):
         with mesh.changed:
             self.assertTrue(mesh.changed.wait_for(lambda: mesh.polls, 30))
         mesh.nodes[0].close()
-        with self.assertRaisesRegex(TimeoutError, f"^run {run.id} has not finished after 0.01 seconds; it is still running$"):
+        with self.assertRaisesRegex(
+            TimeoutError, f"^run {run.id} has not finished after 0.01 seconds; it is still running$"
+        ):
             run.result(0.01)
         mesh.release(run.id)
         self.assertEqual(run.result(30), 7)
@@ -217,16 +282,33 @@ class ClientTest(unittest.TestCase):
         mesh.nodes[0].refuse = 503, {"error": "no_quorum", "message": "no majority can be reached"}
         self.assertEqual(client.submit("m/echo", 7).result(30), 7)
         mesh.nodes[1].refuse = mesh.nodes[0].refuse
-        with self.assertRaisesRegex(ConnectionError, "^no majority can be reached: a majority must be up; "):
+        with self.assertRaisesRegex(
+            ConnectionError, "^no majority can be reached: a majority must be up; "
+        ):
             client.submit("m/echo", 7)
 
     def test_refusals_are_pythons_own_exceptions(self):
         mesh, client = self.mesh()
         for workflow, arguments, kind, message in [
-            ("m/unknown", [], LookupError, 'workflow "m/unknown" does not exist: did you mean m/known?'),
+            (
+                "m/unknown",
+                [],
+                LookupError,
+                'workflow "m/unknown" does not exist: did you mean m/known?',
+            ),
             ("m/picky", [1], TypeError, "picky takes 0 arguments, and 1 were given"),
-            ("m/echo", [(i for i in [])], TypeError, "echo() was given a generator, which cannot leave its process"),
-            ("m/echo", [cf.task(len).submit("")], TypeError, "echo() was given something that exists in this process alone"),
+            (
+                "m/echo",
+                [(i for i in [])],
+                TypeError,
+                "echo() was given a generator, which cannot leave its process",
+            ),
+            (
+                "m/echo",
+                [cf.task(len).submit("")],
+                TypeError,
+                "echo() was given something that exists in this process alone",
+            ),
             ("echo", [], ValueError, "'echo' does not name a workflow"),
         ]:
             with self.subTest(workflow=workflow):
@@ -236,7 +318,10 @@ class ClientTest(unittest.TestCase):
         with self.assertRaisesRegex(LookupError, "Rnone"):
             client.run("Rnone").result(30)
         mesh.close()
-        with self.assertRaisesRegex(ConnectionError, rf"^no node of the mesh answers; tried http://{mesh.nodes[0].address} \(.+\): is a node running there"):
+        with self.assertRaisesRegex(
+            ConnectionError,
+            rf"^no node of the mesh answers; tried http://{mesh.nodes[0].address} \(.+\): is a node running there",
+        ):
             cf.Client(mesh.nodes[0].address, patience=0).submit("m/echo")
 
     def test_a_clock_that_differs(self):
@@ -248,7 +333,9 @@ class ClientTest(unittest.TestCase):
     def test_another_thread_forgets_the_workspace(self):
         """As after a refusal, at the worst moment."""
         mesh, client = self.mesh()
-        with mock.patch.object(client._mesh, "discover_nodes", lambda: setattr(client, "_workspace_id", "")):
+        with mock.patch.object(
+            client._mesh, "discover_nodes", lambda: setattr(client, "_workspace_id", "")
+        ):
             client.submit("m/echo", 7)
         self.assertEqual([body["workspaceId"] for _, body in mesh.runs.values()], ["W1"])
 
@@ -258,12 +345,18 @@ class ClientTest(unittest.TestCase):
         with self.assertRaises(KeyError) as caught:
             run.result(30)
         self.assertIsInstance(run.exception(), cf.ExecutionError)
-        self.assertEqual(str(caught.exception.__cause__), "\nin fails, on node a\n  File \"f.py\", line 3, in fails\n    x['k']\n")
+        self.assertEqual(
+            str(caught.exception.__cause__),
+            "\nin fails, on node a\n  File \"f.py\", line 3, in fails\n    x['k']\n",
+        )
 
     def test_runs_are_futures(self):
         mesh, client = self.mesh()
         runs = [client.submit("m/echo", i) for i in range(20)]
-        self.assertEqual(sorted(run.result() for run in concurrent.futures.as_completed(runs, 30)), list(range(20)))
+        self.assertEqual(
+            sorted(run.result() for run in concurrent.futures.as_completed(runs, 30)),
+            list(range(20)),
+        )
         called = threading.Event()
         # Nothing else refers to the run.
         client.submit("m/echo", 1).add_done_callback(lambda _: called.set())
@@ -292,13 +385,18 @@ class ClientTest(unittest.TestCase):
 
     def test_a_run_that_cannot_begin_says_why(self):
         mesh, client = self.mesh()
-        with mock.patch.object(_runs, "POLL_TIMEOUT", 0.01), self.assertLogs("coflux", "WARNING") as logs:
+        with (
+            mock.patch.object(_runs, "POLL_TIMEOUT", 0.01),
+            self.assertLogs("coflux", "WARNING") as logs,
+        ):
             run = client.submit("m/slow", 1)
             with mesh.changed:
                 self.assertTrue(mesh.changed.wait_for(lambda: mesh.polls > 5, 30))
             mesh.release(run.id)
             self.assertEqual(run.result(30), 1)
-        self.assertEqual(logs.output, [f"WARNING:coflux:run {run.id} is queued: no node serves m/slow"])
+        self.assertEqual(
+            logs.output, [f"WARNING:coflux:run {run.id} is queued: no node serves m/slow"]
+        )
 
     def test_outcomes_arrive_while_runs_are_added(self):
         mesh, client = self.mesh()
@@ -310,8 +408,15 @@ class ClientTest(unittest.TestCase):
 
     def test_options_and_keys(self):
         mesh, client = self.mesh()
-        echo = cf.stub("m", name="echo", type="workflow", cache=cf.Cache(60, version="2"))(lambda x, *rest: None)
-        run = client.with_key("today").with_priority(8).with_labels(customer=4711).submit(echo.with_retries(cf.Retries(3, backoff=(1, 2))).with_delay(0), 7, 8)
+        echo = cf.stub("m", name="echo", type="workflow", cache=cf.Cache(60, version="2"))(
+            lambda x, *rest: None
+        )
+        run = (
+            client.with_key("today")
+            .with_priority(8)
+            .with_labels(customer=4711)
+            .submit(echo.with_retries(cf.Retries(3, backoff=(1, 2))).with_delay(0), 7, 8)
+        )
         self.assertEqual(run.result(30), 7)
         body = next(iter(mesh.runs.values()))[1]
         want = {
@@ -323,7 +428,10 @@ class ClientTest(unittest.TestCase):
             "labels": {"customer": "4711"},
         }
         self.assertEqual({key: body[key] for key in want}, want)
-        self.assertEqual([json.loads(text)["data"] for _, text in body["arguments"]], [7, {"type": "tuple", "items": [8]}])
+        self.assertEqual(
+            [json.loads(text)["data"] for _, text in body["arguments"]],
+            [7, {"type": "tuple", "items": [8]}],
+        )
         with self.assertRaisesRegex(ValueError, "priority is a number from 0 to 9, not 10"):
             client.with_priority(10)
 
@@ -366,11 +474,18 @@ class AddressTest(unittest.TestCase):
         ]:
             self.assertEqual(str(_transport.parse(given, secure)), want)
         for bad in ["", "a b", "ftp://a", "a:port", "a/b", "http://a?b", "me@a", ":7777"]:
-            with self.subTest(bad=bad), self.assertRaisesRegex(ValueError, "is not the address of a node"):
+            with (
+                self.subTest(bad=bad),
+                self.assertRaisesRegex(ValueError, "is not the address of a node"),
+            ):
                 _transport.parse(bad)
 
     def test_proxies_are_for_other_networks(self):
-        proxies = {"http": "http://proxy:3128", "https": "http://proxy:3129", "no": "mesh.example.com,.inside.example.com"}
+        proxies = {
+            "http": "http://proxy:3128",
+            "https": "http://proxy:3129",
+            "no": "mesh.example.com,.inside.example.com",
+        }
         for host, want in {
             "localhost": None, "shop.localhost": None, "127.0.0.1": None, "::1": None, "10.0.0.2": None, "192.168.1.2": None, "172.16.0.9": None,
             "100.64.0.1": None, "169.254.1.1": None, "fd00::1": None, "fe80::1%eth0": None, "node1": None, "mesh.example.com": None, "a.inside.example.com": None,
@@ -385,32 +500,68 @@ class AddressTest(unittest.TestCase):
         proxies = {"http": "http://me:pass%20word@proxy:3128", "https": "proxy:3129"}
         with mock.patch.object(_transport.urllib.request, "getproxies", lambda: proxies):
             headers = {}
-            connection, path = _transport._connection(_transport.parse("example.com"), "/api/nodes", headers)
-            self.assertEqual((connection.host, connection.port, path), ("proxy", 3128, "http://example.com:7777/api/nodes"))
-            self.assertEqual(headers, {"Proxy-Authorization": "Basic bWU6cGFzcyB3b3Jk", "Host": "example.com:7777"})
-            connection, path = _transport._connection(_transport.parse("https://example.com"), "/api/nodes", {})
-            self.assertEqual((connection.host, connection.port, path), ("proxy", 3129, "/api/nodes"))
-            self.assertEqual((connection._tunnel_host, connection._tunnel_port), ("example.com", 443))
-            connection, path = _transport._connection(_transport.parse("shop.localhost"), "/api/nodes", headers)
-            self.assertEqual((connection.host, path, headers["Host"]), ("localhost", "/api/nodes", "shop.localhost:7777"))
+            connection, path = _transport._connection(
+                _transport.parse("example.com"), "/api/nodes", headers
+            )
+            self.assertEqual(
+                (connection.host, connection.port, path),
+                ("proxy", 3128, "http://example.com:7777/api/nodes"),
+            )
+            self.assertEqual(
+                headers,
+                {"Proxy-Authorization": "Basic bWU6cGFzcyB3b3Jk", "Host": "example.com:7777"},
+            )
+            connection, path = _transport._connection(
+                _transport.parse("https://example.com"), "/api/nodes", {}
+            )
+            self.assertEqual(
+                (connection.host, connection.port, path), ("proxy", 3129, "/api/nodes")
+            )
+            self.assertEqual(
+                (connection._tunnel_host, connection._tunnel_port), ("example.com", 443)
+            )
+            connection, path = _transport._connection(
+                _transport.parse("shop.localhost"), "/api/nodes", headers
+            )
+            self.assertEqual(
+                (connection.host, path, headers["Host"]),
+                ("localhost", "/api/nodes", "shop.localhost:7777"),
+            )
 
     def test_settings_are_those_of_the_command_line(self):
-        given = {"COFLUX_HOST": "shop.localhost:8000", "COFLUX_TOKEN": "secret", "COFLUX_WORKSPACE": "staging", "COFLUX_CONFIG": "/nothing/here"}
+        given = {
+            "COFLUX_HOST": "shop.localhost:8000",
+            "COFLUX_TOKEN": "secret",
+            "COFLUX_WORKSPACE": "staging",
+            "COFLUX_CONFIG": "/nothing/here",
+        }
         with mock.patch.dict(os.environ, given):
             client, other = cf.Client(), cf.Client("a,b:1", workspace="mine", project="p")
-        self.assertEqual([str(node) for node in client._mesh._nodes], ["http://shop.localhost:8000"])
-        self.assertEqual((client._workspace, client._mesh._headers["X-Project"]), ("staging", "shop"))
+        self.assertEqual(
+            [str(node) for node in client._mesh._nodes], ["http://shop.localhost:8000"]
+        )
+        self.assertEqual(
+            (client._workspace, client._mesh._headers["X-Project"]), ("staging", "shop")
+        )
         self.assertEqual(client._mesh._headers["Authorization"], "Bearer secret")
-        self.assertEqual([str(node) for node in other._mesh._nodes], ["http://a:7777", "http://b:1"])
+        self.assertEqual(
+            [str(node) for node in other._mesh._nodes], ["http://a:7777", "http://b:1"]
+        )
         self.assertEqual((other._workspace, other._mesh._headers["X-Project"]), ("mine", "p"))
-        with mock.patch.dict(os.environ, COFLUX_SECURE="maybe"), self.assertRaisesRegex(ValueError, "COFLUX_SECURE is 'maybe'"):
+        with (
+            mock.patch.dict(os.environ, COFLUX_SECURE="maybe"),
+            self.assertRaisesRegex(ValueError, "COFLUX_SECURE is 'maybe'"),
+        ):
             cf.Client()
 
     def test_a_token_of_a_mesh_means_https(self):
         token = "cflx_" + "A" * 64
         with mock.patch.dict(os.environ, COFLUX_TOKEN=token, COFLUX_CONFIG="/nothing/here"):
             client = cf.Client("10.0.0.1,localhost,http://b:1")
-        self.assertEqual([str(node) for node in client._mesh._nodes], ["https://10.0.0.1:7777", "http://localhost:7777", "http://b:1"])
+        self.assertEqual(
+            [str(node) for node in client._mesh._nodes],
+            ["https://10.0.0.1:7777", "http://localhost:7777", "http://b:1"],
+        )
         self.assertEqual(client._mesh._mesh, bytes(16))
         for other in ("secret", "cflx_x", "cflj_" + "A" * 64, ""):
             self.assertEqual(_credentials.mesh_of(other), b"", other)
@@ -420,19 +571,32 @@ class AddressTest(unittest.TestCase):
             config = os.path.join(home, ".config")
             os.makedirs(os.path.join(config, "coflux"))
             with open(os.path.join(config, "coflux", "contexts.json"), "w") as file:
-                file.write('{"current":"a:7777","contexts":{"a:7777":{"url":"https://a:7777","token":"one"},"b:1":{"url":"https://b:1","token":"two"}}}')
+                file.write(
+                    '{"current":"a:7777","contexts":{"a:7777":{"url":"https://a:7777","token":"one"},"b:1":{"url":"https://b:1","token":"two"}}}'
+                )
             with mock.patch.dict(os.environ, XDG_CONFIG_HOME=config, COFLUX_CONFIG="/nothing/here"):
                 usual, second, third = cf.Client(), cf.Client("b:1"), cf.Client("c")
             for home_is in ({"HOME": home}, {"HOME": "", "USERPROFILE": home}):
                 with mock.patch.dict(os.environ, home_is, XDG_CONFIG_HOME=""):
                     self.assertEqual(_credentials.logins()["current"], "a:7777")
-        self.assertEqual((str(usual._mesh._nodes[0]), usual._mesh._headers["Authorization"]), ("https://a:7777", "Bearer one"))
+        self.assertEqual(
+            (str(usual._mesh._nodes[0]), usual._mesh._headers["Authorization"]),
+            ("https://a:7777", "Bearer one"),
+        )
         self.assertEqual(second._mesh._headers["Authorization"], "Bearer two")
         self.assertNotIn("Authorization", third._mesh._headers)
 
     def test_the_workspace_of_the_saved_login(self):
-        logins = {"current": "a:7777", "contexts": {"a:7777": {"url": "https://a:7777", "token": "one", "workspace": "team/joe"}}}
-        with mock.patch.object(_credentials, "logins", lambda: logins), mock.patch.dict(os.environ, COFLUX_CONFIG="/nothing/here"):
+        logins = {
+            "current": "a:7777",
+            "contexts": {
+                "a:7777": {"url": "https://a:7777", "token": "one", "workspace": "team/joe"}
+            },
+        }
+        with (
+            mock.patch.object(_credentials, "logins", lambda: logins),
+            mock.patch.dict(os.environ, COFLUX_CONFIG="/nothing/here"),
+        ):
             self.assertEqual(cf.Client()._workspace, "team/joe")
             self.assertEqual(cf.Client(workspace="other")._workspace, "other")
             self.assertEqual(cf.Client("b")._workspace, "default")
@@ -440,15 +604,27 @@ class AddressTest(unittest.TestCase):
                 self.assertEqual(cf.Client()._workspace, "staging")
 
     def test_the_nodes_of_the_saved_login(self):
-        login = {"url": "https://a:7777", "token": "one", "nodes": ["https://10.0.0.2:7777", "https://127.0.0.1:8"]}
+        login = {
+            "url": "https://a:7777",
+            "token": "one",
+            "nodes": ["https://10.0.0.2:7777", "https://127.0.0.1:8"],
+        }
         logins = {"current": "a:7777", "contexts": {"a:7777": login}}
-        with mock.patch.object(_credentials, "logins", lambda: logins), mock.patch.dict(os.environ, COFLUX_CONFIG="/nothing/here"):
-            self.assertEqual([str(node) for node in cf.Client()._mesh._nodes], ["https://10.0.0.2:7777", "https://127.0.0.1:8", "https://a:7777"])
+        with (
+            mock.patch.object(_credentials, "logins", lambda: logins),
+            mock.patch.dict(os.environ, COFLUX_CONFIG="/nothing/here"),
+        ):
+            self.assertEqual(
+                [str(node) for node in cf.Client()._mesh._nodes],
+                ["https://10.0.0.2:7777", "https://127.0.0.1:8", "https://a:7777"],
+            )
             for address, known in {
                 "10.0.0.2": True, "https://10.0.0.2:7777": True, "a": True, "https://127.0.0.1:8": True,
                 "http://10.0.0.2:7777": False, "127.0.0.1:8": False, "10.0.0.2:1": False,
             }.items():  # fmt: skip
-                self.assertEqual("Authorization" in cf.Client(address)._mesh._headers, known, address)
+                self.assertEqual(
+                    "Authorization" in cf.Client(address)._mesh._headers, known, address
+                )
 
     def test_the_configuration_file(self):
         with tempfile.NamedTemporaryFile("w", suffix=".toml") as file:
@@ -460,18 +636,28 @@ class AddressTest(unittest.TestCase):
                         cf.Client()
                     return
                 client = cf.Client()
-        self.assertEqual((str(client._mesh._nodes[0]), client._workspace), ("https://mesh.example.com:443", "mine"))
+        self.assertEqual(
+            (str(client._mesh._nodes[0]), client._workspace),
+            ("https://mesh.example.com:443", "mine"),
+        )
 
     @unittest.skipIf(sys.version_info < (3, 11), "the file is not read")
     def test_a_slip_in_the_configuration_file(self):
-        with tempfile.NamedTemporaryFile("wb") as file, mock.patch.dict(os.environ, COFLUX_CONFIG=file.name, COFLUX_HOST="mesh\r"):
+        with (
+            tempfile.NamedTemporaryFile("wb") as file,
+            mock.patch.dict(os.environ, COFLUX_CONFIG=file.name, COFLUX_HOST="mesh\r"),
+        ):
             file.write(b'\xef\xbb\xbfworkspace = "staging"\r\n')
             file.flush()
             client = cf.Client()
-            self.assertEqual((str(client._mesh._nodes[0]), client._workspace), ("http://mesh:7777", "staging"))
+            self.assertEqual(
+                (str(client._mesh._nodes[0]), client._workspace), ("http://mesh:7777", "staging")
+            )
             file.write(b'workspase = "staging"\r\n')
             file.flush()
-            with self.assertRaisesRegex(ValueError, "unknown key 'workspase': the keys are host, .* blobs$"):
+            with self.assertRaisesRegex(
+                ValueError, "unknown key 'workspase': the keys are host, .* blobs$"
+            ):
                 cf.Client()
 
 

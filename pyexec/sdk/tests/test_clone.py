@@ -32,7 +32,9 @@ print(sorted(name.rpartition("/")[2] for name in _clone.libraries() - before))
 
 
 def python(code: str) -> str:
-    return subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.strip()
+    return subprocess.run(
+        [sys.executable, "-c", code], capture_output=True, text=True, check=True
+    ).stdout.strip()
 
 
 class Clone(unittest.TestCase):
@@ -43,7 +45,9 @@ class Clone(unittest.TestCase):
         _, status = os.waitpid(int(said), 0)  # fails if it is not our child
         self.assertEqual(os.waitstatus_to_exitcode(status), 7)
 
-    @unittest.skipUnless(sys.platform == "linux" and os.confstr("CS_GNU_LIBC_VERSION"), "needs a library of glibc's")
+    @unittest.skipUnless(
+        sys.platform == "linux" and os.confstr("CS_GNU_LIBC_VERSION"), "needs a library of glibc's"
+    )
     def test_libraries_of_others_are_seen(self) -> None:
         self.assertIn("libresolv.so.2", python(LIBRARY))
 

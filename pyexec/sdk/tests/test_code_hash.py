@@ -61,7 +61,7 @@ FILES = {
 }
 
 
-class ReachTest(unittest.TestCase):
+class CodeHashTest(unittest.TestCase):
     def version(self, file="", old="", new="", seed="1"):
         """What the cache compares, after a change of a file.
 
@@ -76,13 +76,27 @@ class ReachTest(unittest.TestCase):
             os.mkdir(snapshot)
             package = os.path.dirname(os.path.dirname(coflux.__file__))
             env = dict(
-                os.environ, PYTHONPATH=os.pathsep.join([directory, package]), PYTHONHASHSEED=seed, COFLUX_DEPLOYED=directory,
-                COFLUX_SNAPSHOT=snapshot, COFLUX_CODE_ROOTS=directory,
+                os.environ,
+                PYTHONPATH=os.pathsep.join([directory, package]),
+                PYTHONHASHSEED=seed,
+                COFLUX_DEPLOYED=directory,
+                COFLUX_SNAPSHOT=snapshot,
+                COFLUX_CODE_ROOTS=directory,
             )
-            run = subprocess.run([sys.executable, "-m", "coflux", "discover", "flows"], env=env, capture_output=True, text=True, check=True)
+            run = subprocess.run(
+                [sys.executable, "-m", "coflux", "discover", "flows"],
+                env=env,
+                capture_output=True,
+                text=True,
+                check=True,
+            )
             manifest = json.loads(run.stdout)
             self.assertNotIn("errors", manifest)
-            return next(target["cache"]["version"] for target in manifest["targets"] if target["name"] == "build")
+            return next(
+                target["cache"]["version"]
+                for target in manifest["targets"]
+                if target["name"] == "build"
+            )
 
     def test_changes(self):
         before = self.version()
@@ -109,7 +123,9 @@ class ReachTest(unittest.TestCase):
             ("later.py", "STEP = 1", "STEP = 2", False),
         ):
             with self.subTest(f"{old} -> {new}"):
-                (self.assertEqual if same else self.assertNotEqual)(self.version(file, old, new), before)
+                (self.assertEqual if same else self.assertNotEqual)(
+                    self.version(file, old, new), before
+                )
 
     def test_a_version_beside_it_counts(self):
         def options(**cache):

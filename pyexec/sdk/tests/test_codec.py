@@ -131,7 +131,14 @@ class Outer:
 
 
 NAMES = {
-    "cf": cf, "collections": collections, "datetime": datetime, "decimal": decimal, "uuid": uuid, "zoneinfo": zoneinfo, "Number": Number, "Point": Point,
+    "cf": cf,
+    "collections": collections,
+    "datetime": datetime,
+    "decimal": decimal,
+    "uuid": uuid,
+    "zoneinfo": zoneinfo,
+    "Number": Number,
+    "Point": Point,
 }
 
 
@@ -171,7 +178,10 @@ class CodecTest(unittest.TestCase):
                 self.assertEqual(repr(got), repr(want))
                 if "json" in vector:
                     self.assertEqual(json.loads(vector["json"]), value)
-                    self.assertEqual(_codec.serialize(value, self.directory, keyed=True).get("key"), vector.get("key"))
+                    self.assertEqual(
+                        _codec.serialize(value, self.directory, keyed=True).get("key"),
+                        vector.get("key"),
+                    )
 
     def test_lone_surrogates(self):
         self.assertEqual(self.both("\ud800")[1], "\ud800")
@@ -186,23 +196,38 @@ class CodecTest(unittest.TestCase):
     def test_pickled(self):
         wire, got = self.both([range(3), 1 + 2j])
         self.assertEqual(got, [range(3), 1 + 2j])
-        self.assertEqual([(r[1], r[3] > 0, r[4]) for r in wire["references"]],
-                         [("pickle", True, {"type": "range"}), ("pickle", True, {"type": "complex"})])
+        self.assertEqual(
+            [(r[1], r[3] > 0, r[4]) for r in wire["references"]],
+            [("pickle", True, {"type": "range"}), ("pickle", True, {"type": "complex"})],
+        )
         handle = cf.Execution("R:2:1", "m", "t")
         self.assertEqual(self.both(Thing(handle))[1].x, handle)
         self.assertEqual(self.both(Thing(cf.Input[int]("i")))[1].x.__orig_class__, cf.Input[int])
 
-    def test_small_objects_have_a_text(self):
+    def test_small_objects_have_a_repr(self):
         """It is for people, so the key of a cache does not depend on it."""
         for value, text in [
-            (pathlib.Path("b.csv"), "b.csv"), (uuid.SafeUUID.safe, "SafeUUID.safe"), (fractions.Fraction(1, 3), "Fraction(1, 3)"), (Thing(1), "Thing(x=1)"),
-            (range(10**6), "range(0, 1000000)"), (collections.deque(range(1000)), None), (len, "<built-in function len>"), (os.path.join, None),
+            (pathlib.Path("b.csv"), "b.csv"),
+            (uuid.SafeUUID.safe, "SafeUUID.safe"),
+            (fractions.Fraction(1, 3), "Fraction(1, 3)"),
+            (Thing(1), "Thing(x=1)"),
+            (range(10**6), "range(0, 1000000)"),
+            (collections.deque(range(1000)), None),
+            (len, "<built-in function len>"),
+            (os.path.join, None),
         ]:
             wire = _codec.serialize(value, self.directory, keyed=True)
-            self.assertEqual(wire["value"], {"type": "ref", "index": 0, **({"text": text} if text else {})})
-            self.assertEqual(wire.get("key"), hashlib.sha256(b'{"type":"ref","index":0}').hexdigest() if text else None)
+            self.assertEqual(
+                wire["value"], {"type": "ref", "index": 0, **({"text": text} if text else {})}
+            )
+            self.assertEqual(
+                wire.get("key"),
+                hashlib.sha256(b'{"type":"ref","index":0}').hexdigest() if text else None,
+            )
         wire = _codec.serialize([pathlib.Path("b.csv")], self.directory)
-        self.assertEqual((wire["value"], _codec.deserialize(wire)), (["b.csv"], [pathlib.Path("b.csv")]))
+        self.assertEqual(
+            (wire["value"], _codec.deserialize(wire)), (["b.csv"], [pathlib.Path("b.csv")])
+        )
 
     def test_views_of_dicts(self):
         value = {"x": 1, (2,): [3]}
@@ -210,7 +235,10 @@ class CodecTest(unittest.TestCase):
             wire, got = self.both(view)
             self.assertEqual((type(got), list(got)), (type(view), list(view)))
             self.assertEqual(len(wire["value"]), 2)
-            self.assertEqual(list(_codec.deserialize(_codec.serialize(view, self.directory, keyed=True))), list(view))
+            self.assertEqual(
+                list(_codec.deserialize(_codec.serialize(view, self.directory, keyed=True))),
+                list(view),
+            )
 
     def test_a_list_that_occurs_twice_stays_one(self):
         """The key is that of equal lists, because it always was."""
@@ -220,7 +248,11 @@ class CodecTest(unittest.TestCase):
                 first, second = _codec.deserialize(wire)
                 self.assertTrue(first is second and first == shared)
                 if keyed:
-                    text = _json.dumps(_codec.serialize([shared, type(shared)(shared)], self.directory, keyed=True)["value"])
+                    text = _json.dumps(
+                        _codec.serialize(
+                            [shared, type(shared)(shared)], self.directory, keyed=True
+                        )["value"]
+                    )
                     self.assertEqual(wire["key"], hashlib.sha256(text).hexdigest())
         self.assertNotIn("exact", _codec.serialize([[1], [1]], self.directory, keyed=True))
 
@@ -235,21 +267,32 @@ class CodecTest(unittest.TestCase):
             (collections.Counter("aab"), {"type": "dict", "items": ["a", 2, "b", 1]}),
             (collections.defaultdict(list, {1: []}), {"type": "dict", "items": [1, []]}),
             (config, {"type": "dict", "items": ["a", 1]}),
-            (datetime.datetime(2026, 3, 28, 12, tzinfo=Zone()), {"type": "datetime", "value": "2026-03-28T12:00:00+01:00"}),
+            (
+                datetime.datetime(2026, 3, 28, 12, tzinfo=Zone()),
+                {"type": "datetime", "value": "2026-03-28T12:00:00+01:00"},
+            ),
             (datetime.timedelta.max, {"type": "duration", "value": 86400000000000.0}),
             ({"thing": Thing(1), "point": Point(1, 2)}, None),
             ([Point(n, str(n)) for n in range(1000)], None),
         ]:
             for keyed in (False, True):
                 with self.subTest(value=value, keyed=keyed):
-                    wire = json.loads(json.dumps(_codec.serialize(value, self.directory, keyed=keyed)))
+                    wire = json.loads(
+                        json.dumps(_codec.serialize(value, self.directory, keyed=keyed))
+                    )
                     got = _codec.deserialize(wire)
                     self.assertEqual((got, type(got), repr(got)), (value, type(value), repr(value)))
-                    self.assertEqual(getattr(got, "__dict__", None), getattr(value, "__dict__", None))
+                    self.assertEqual(
+                        getattr(got, "__dict__", None), getattr(value, "__dict__", None)
+                    )
                     self.assertEqual("key" in wire, keyed)
-                    self.assertEqual(wire.get("value"), wire.get("value") if shown is None else shown)
+                    self.assertEqual(
+                        wire.get("value"), wire.get("value") if shown is None else shown
+                    )
         self.assertEqual(got[0]._fields, ("x", "y"))
-        noon = self.both(datetime.datetime(2026, 3, 28, 12, tzinfo=berlin))[1] + datetime.timedelta(days=1)
+        noon = self.both(datetime.datetime(2026, 3, 28, 12, tzinfo=berlin))[1] + datetime.timedelta(
+            days=1
+        )
         self.assertEqual(noon.isoformat(), "2026-03-29T12:00:00+02:00")
 
     def test_objects_that_people_can_read(self):
@@ -262,17 +305,27 @@ class CodecTest(unittest.TestCase):
         for value, shown in [
             (Plain.ONE, 1),
             ([Plain.NONE, Plain.PAIR], [0, "PAIR"]),
-            ({"a": Thing([Plain.ONE])}, {"type": "dict", "items": ["a", {"type": "dict", "items": ["x", [1]]}]}),
+            (
+                {"a": Thing([Plain.ONE])},
+                {"type": "dict", "items": ["a", {"type": "dict", "items": ["x", [1]]}]},
+            ),
             (secret, {"type": "dict", "items": ["name", "Joe"]}),
             (Thing("x" * 20000), {"type": "ref", "index": 0}),
         ]:
             for keyed in (False, True):
                 with self.subTest(value=value, keyed=keyed):
-                    wire = json.loads(json.dumps(_codec.serialize(value, self.directory, keyed=keyed)))
+                    wire = json.loads(
+                        json.dumps(_codec.serialize(value, self.directory, keyed=keyed))
+                    )
                     got = _codec.deserialize(wire)
                     self.assertEqual((got, type(got)), (value, type(value)))
-                    self.assertEqual(wire["value"] == shown, not keyed or shown == {"type": "ref", "index": 0})
-        self.assertEqual(_codec.serialize(secret, self.directory, shown=True)["value"], {"type": "dict", "items": ["name", "Joe"]})
+                    self.assertEqual(
+                        wire["value"] == shown, not keyed or shown == {"type": "ref", "index": 0}
+                    )
+        self.assertEqual(
+            _codec.serialize(secret, self.directory, shown=True)["value"],
+            {"type": "dict", "items": ["name", "Joe"]},
+        )
         got = self.both(ring)[1]
         self.assertIs(got.x[0], got)
         self.assertEqual(self.both(Leaner(1, threading.Lock()))[1].number, 1)
@@ -307,8 +360,7 @@ class CodecTest(unittest.TestCase):
             self.assertEqual((type(got), got.a), (Bare, 1))
 
     def test_keys(self):
-        """Equal arguments have equal keys, in whatever order their dicts are; others have others.
-        """
+        """Equal arguments have equal keys, in whatever order their dicts are; others have others."""
 
         def key(value):
             wire = _codec.serialize(value, self.directory, keyed=True)
@@ -317,24 +369,45 @@ class CodecTest(unittest.TestCase):
         equal = [
             ({"b": b"1", "a": b"2", "c": {2: 1, 1: 2}}, {"c": {1: 2, 2: 1}, "a": b"2", "b": b"1"}),
             (collections.Counter("aab"), collections.Counter("baa")),
-            ([Color.RED, {"b": Point(1, "x"), "a": 1}], [Color.RED, {"a": 1, "b": Point(1, "".join(["x"]))}]),
+            (
+                [Color.RED, {"b": Point(1, "x"), "a": 1}],
+                [Color.RED, {"a": 1, "b": Point(1, "".join(["x"]))}],
+            ),
         ]
         for one, other in equal:
             self.assertEqual(key(one), key(other))
         other = Config(a=1)
         other.source = "x"
-        different = ["red", Color.RED, {"a": 1}, Config(a=1), other, collections.OrderedDict(a=1, b=2), collections.OrderedDict(b=2, a=1)]
+        different = [
+            "red",
+            Color.RED,
+            {"a": 1},
+            Config(a=1),
+            other,
+            collections.OrderedDict(a=1, b=2),
+            collections.OrderedDict(b=2, a=1),
+        ]
         self.assertEqual(len({key(value) for value in different}), len(different))
 
     def test_an_object_that_occurs_twice_stays_one(self):
         """Its class does not say when two objects are equal, so only the object itself is."""
         nodes = [types.SimpleNamespace(), Node(), Node()]
         for keyed in (False, True):
-            got = _codec.deserialize(_codec.serialize({"nodes": nodes, "start": nodes[2]}, self.directory, keyed=keyed))
+            got = _codec.deserialize(
+                _codec.serialize({"nodes": nodes, "start": nodes[2]}, self.directory, keyed=keyed)
+            )
             self.assertEqual(got["nodes"].index(got["start"]), 2)
-            keys = [_codec.serialize(value, self.directory, keyed=True)["key"] for value in (got, {**got, "start": got["nodes"][1]})]
+            keys = [
+                _codec.serialize(value, self.directory, keyed=True)["key"]
+                for value in (got, {**got, "start": got["nodes"][1]})
+            ]
             self.assertNotEqual(*keys)
-        self.assertEqual(keys[0], _codec.serialize({"start": nodes[2], "nodes": nodes}, self.directory, keyed=True)["key"])
+        self.assertEqual(
+            keys[0],
+            _codec.serialize({"start": nodes[2], "nodes": nodes}, self.directory, keyed=True)[
+                "key"
+            ],
+        )
         self.assertEqual(len(_codec.serialize([Node, Node], self.directory)["references"]), 2)
 
     def test_many_objects_are_one_file(self):
@@ -342,61 +415,102 @@ class CodecTest(unittest.TestCase):
         value = [[Thing(n), handle if n == 500 else b"x"] for n in range(1000)]
         for keyed in (False, True):
             wire = _codec.serialize(value, self.directory, keyed=keyed)
-            self.assertEqual([reference[0] for reference in wire["references"]], ["execution", "fragment"])
+            self.assertEqual(
+                [reference[0] for reference in wire["references"]], ["execution", "fragment"]
+            )
             self.assertEqual(_codec.deserialize(wire), value)
         self.assertEqual(len(os.listdir(self.directory)), 2)
 
     def test_many_items_are_one_file(self):
         """Equal ones have equal keys. Where only people read them they stay JSON."""
-        value = {"rows": [{"n": n, "text": str(n)} for n in range(100)], "more": [cf.Execution("R:2:1", "m", "t"), cf.Asset("Ax", cf.AssetMetadata("n", 2, 30))]}
+        value = {
+            "rows": [{"n": n, "text": str(n)} for n in range(100)],
+            "more": [cf.Execution("R:2:1", "m", "t"), cf.Asset("Ax", cf.AssetMetadata("n", 2, 30))],
+        }
         with mock.patch.object(_encoder, "MAX_ITEMS", 200):
             wire, got = self.both(value)
             self.assertEqual(got, value)
-            self.assertEqual([reference[0] for reference in wire["references"]], ["execution", "asset", "fragment"])
-            self.assertEqual(len(_codec.serialize(value, self.directory, shown=True)["references"]), 2)
+            self.assertEqual(
+                [reference[0] for reference in wire["references"]],
+                ["execution", "asset", "fragment"],
+            )
+            self.assertEqual(
+                len(_codec.serialize(value, self.directory, shown=True)["references"]), 2
+            )
             value["set"] = {"a", "b"}
-            equal = {"set": {"b", "a"}, "more": value["more"], "rows": [{"text": str(n), "n": n} for n in range(100)]}
-            wires = [_codec.serialize(each, self.directory, keyed=True) for each in (value, equal, {**value, "set": {"a"}})]
+            equal = {
+                "set": {"b", "a"},
+                "more": value["more"],
+                "rows": [{"text": str(n), "n": n} for n in range(100)],
+            }
+            wires = [
+                _codec.serialize(each, self.directory, keyed=True)
+                for each in (value, equal, {**value, "set": {"a"}})
+            ]
             self.assertEqual([_codec.deserialize(wire) for wire in wires[:2]], [value, value])
             self.assertEqual(wires[0]["references"][-1][1], "exact")
             self.assertEqual(wires[0]["key"], wires[1]["key"])
             self.assertNotEqual(wires[0]["key"], wires[2]["key"])
-            with self.assertRaisesRegex(TypeError, "returned a list, which cannot leave its process: it cannot be pickled .*generator"):
-                _codec.serialize([*range(300), (n for n in "")], self.directory, source="rows() returned")
+            with self.assertRaisesRegex(
+                TypeError,
+                "returned a list, which cannot leave its process: it cannot be pickled .*generator",
+            ):
+                _codec.serialize(
+                    [*range(300), (n for n in "")], self.directory, source="rows() returned"
+                )
 
     def test_what_cannot_be_passed(self):
         """It raises, and says what to write instead; where only people read it, it is described."""
         for value, message in [
-            ((n for n in range(3)), r"^rows\(\) returned a generator, which cannot leave its process: use list\(...\), or coflux.stream"),
-            ([threading.Lock().acquire], "returned a value with a builtin_function_or_method, .*: it cannot be pickled .*lock"),
+            (
+                (n for n in range(3)),
+                r"^rows\(\) returned a generator, which cannot leave its process: use list\(...\), or coflux.stream",
+            ),
+            (
+                [threading.Lock().acquire],
+                "returned a value with a builtin_function_or_method, .*: it cannot be pickled .*lock",
+            ),
             (memoryview(b""), r"a memoryview, .*: use bytes\(...\)"),
             (threading.Lock(), "a lock, .*: it cannot be pickled .*lock"),
             (Thing(threading.Lock()), "a Thing, .*: it cannot be pickled .*lock"),
-            (collections.defaultdict(threading.Lock().acquire), r"a defaultdict, .*: it cannot be pickled .*; use dict\(...\)"),
+            (
+                collections.defaultdict(threading.Lock().acquire),
+                r"a defaultdict, .*: it cannot be pickled .*; use dict\(...\)",
+            ),
         ]:
             for keyed in (False, True):
                 with self.subTest(message), self.assertRaisesRegex(TypeError, message):
                     _codec.serialize(value, self.directory, source="rows() returned", keyed=keyed)
         for value in (threading.Lock(), collections.defaultdict(threading.Lock().acquire)):
             shown = _codec.serialize([value], self.directory, keyed=keyed, shown=True)
-            self.assertEqual(_codec.deserialize(shown), [{} if isinstance(value, dict) else repr(value)])
+            self.assertEqual(
+                _codec.deserialize(shown), [{} if isinstance(value, dict) else repr(value)]
+            )
 
     def test_functions_and_targets_by_name(self):
         for value in (vectors, Thing, target):
             self.assertIs(self.both([value])[1][0], value)
 
     def test_functions_that_cannot_be_imported(self):
-        """They arrive with what they have taken from around them, and equal ones have equal keys.
-        """
+        """They arrive with what they have taken from around them, and equal ones have equal keys."""
+
         def made(limit):
             def factorial(n, *, by=1):
                 return 1 if n < 2 else n * factorial(n - 1) * by
 
             factorial.unit = "one"
-            return [lambda x, most=7: min(x, limit, most), factorial, lambda: vectors.__name__, collections.defaultdict(lambda: limit)]
+            return [
+                lambda x, most=7: min(x, limit, most),
+                factorial,
+                lambda: vectors.__name__,
+                collections.defaultdict(lambda: limit),
+            ]
 
         smallest, factorial, name, counts = self.both(made(5))[1]
-        self.assertEqual((smallest(9), smallest(9, 3), factorial(5), factorial.unit, name(), counts["x"]), (5, 3, 120, "one", "vectors", 5))
+        self.assertEqual(
+            (smallest(9), smallest(9, 3), factorial(5), factorial.unit, name(), counts["x"]),
+            (5, 3, 120, "one", "vectors", 5),
+        )
         self.assertEqual(self.both(smallest)[1](2), 2)
         self.assertEqual(self.both(lambda items: items[1:3])[1]([1, 2, 3, 4]), [2, 3])
         wires = [_codec.serialize(made(limit), self.directory) for limit in (5, 5, 6)]
@@ -410,16 +524,25 @@ class CodecTest(unittest.TestCase):
         def script(): ...
 
         script.__module__ = "__main__"
-        with self.assertRaisesRegex(TypeError, "is in a script, and other processes cannot import that"):
+        with self.assertRaisesRegex(
+            TypeError, "is in a script, and other processes cannot import that"
+        ):
             self.both(script)
 
     def test_paths_of_python_3_13(self):
-        path = _wire.write_file(pickle.dumps(pathlib.Path("x"), 2).replace(b"cpathlib\n", b"cpathlib._local\n"), self.directory, "")
+        path = _wire.write_file(
+            pickle.dumps(pathlib.Path("x"), 2).replace(b"cpathlib\n", b"cpathlib._local\n"),
+            self.directory,
+            "",
+        )
         self.assertEqual(_fragments.decode("pickle", path, {}), pathlib.Path("x"))
 
     def test_what_cannot_be_read(self):
         path = _wire.write_file(b"cabsent\nRow\n.", self.directory, "")
-        with self.assertRaisesRegex(ValueError, "a value of the type Row cannot be read here: ModuleNotFoundError: No module named 'absent'"):
+        with self.assertRaisesRegex(
+            ValueError,
+            "a value of the type Row cannot be read here: ModuleNotFoundError: No module named 'absent'",
+        ):
             _fragments.decode("pickle", path, {"type": "Row"})
 
     def test_models_of_other_adapters(self):
@@ -428,23 +551,36 @@ class CodecTest(unittest.TestCase):
         got = _fragments.decode("json", path, {"model": f"{__name__}.Outer.Model"})
         self.assertEqual((type(got), got.text), (Outer.Model, "x"))
         for name in ("no.such.Model", f"{__name__}.Absent"):
-            with self.assertRaisesRegex(ValueError, f"the model {name} of a value cannot be found here"):
+            with self.assertRaisesRegex(
+                ValueError, f"the model {name} of a value cannot be found here"
+            ):
                 _fragments.decode("json", path, {"model": name})
 
     def test_classes_inside_functions(self):
         class Local:
             pass
 
-        with self.assertRaisesRegex(TypeError, "a Local, which cannot leave its process: define the class at the top level of a module"):
+        with self.assertRaisesRegex(
+            TypeError,
+            "a Local, which cannot leave its process: define the class at the top level of a module",
+        ):
             self.both(Local())
 
     def test_references(self):
-        for value in (cf.Input("R/i1"), cf.Asset("Ax", cf.AssetMetadata("n", 2, 30)), cf.Asset("Ax", cf.AssetMetadata(None, 2, 30))):
+        for value in (
+            cf.Input("R/i1"),
+            cf.Asset("Ax", cf.AssetMetadata("n", 2, 30)),
+            cf.Asset("Ax", cf.AssetMetadata(None, 2, 30)),
+        ):
             wire, got = self.both([value])
             self.assertEqual((got, type(got[0])), ([value], type(value)))
         self.assertEqual(wire["references"], [["asset", "Ax", None, 2, 30]])
         self.assertEqual(got[0].metadata, (None, 2, 30))
-        unnamed = {"type": "inline", "value": {"type": "ref", "index": 0}, "references": [["asset", "Ax", "", 1, 2]]}
+        unnamed = {
+            "type": "inline",
+            "value": {"type": "ref", "index": 0},
+            "references": [["asset", "Ax", "", 1, 2]],
+        }
         self.assertEqual(_codec.deserialize(unnamed).metadata, cf.AssetMetadata(None, 1, 2))
 
     def test_refused(self):
@@ -465,7 +601,11 @@ class CodecTest(unittest.TestCase):
         self.assertIsNone(_codec.deserialize({"type": "raw", "value": 1}))
 
         def referring(*references):
-            return {"type": "inline", "value": {"type": "ref", "index": 0}, "references": list(references)}
+            return {
+                "type": "inline",
+                "value": {"type": "ref", "index": 0},
+                "references": list(references),
+            }
 
         self.assertIsNone(_codec.deserialize(referring()))
         self.assertIsNone(_codec.deserialize(referring(["fragment", "odd", "/x", 1, {}])))
@@ -481,12 +621,17 @@ class CodecTest(unittest.TestCase):
         data = pickle.dumps({"a": 1})
         path = _wire.write_file(data, self.directory, "")
         for wire, want in [
-            ({"type": "inline", "format": "pickle", "value": base64.b64encode(data).decode()}, {"a": 1}),
+            (
+                {"type": "inline", "format": "pickle", "value": base64.b64encode(data).decode()},
+                {"a": 1},
+            ),
             ({"type": "file", "format": "pickle", "path": path}, {"a": 1}),
         ]:
             self.assertEqual(_codec.deserialize(wire), want)
         metadata = {"model_class": "TopModel", "model_module": __name__}
-        got = _codec.deserialize({"type": "inline", "format": "pydantic", "value": {"text": "x"}, "metadata": metadata})
+        got = _codec.deserialize(
+            {"type": "inline", "format": "pydantic", "value": {"text": "x"}, "metadata": metadata}
+        )
         self.assertEqual(got.text, "x")
         with self.assertRaisesRegex(ValueError, "Unknown format 'odd'"):
             _codec.deserialize({"type": "inline", "format": "odd", "value": 1})
@@ -499,13 +644,25 @@ class CodecTest(unittest.TestCase):
 class JsonTest(unittest.TestCase):
     def test_both_ways_agree(self):
         dumps, loads = _json._fall_back()
-        for value in [None, 1, 2.5, "a\"\u2028\x00\x1f", [], {}, {"a": [1, {"b": None}], "\u00e9": True}, 2**70, "\ud800"]:
+        for value in [
+            None,
+            1,
+            2.5,
+            'a"\u2028\x00\x1f',
+            [],
+            {},
+            {"a": [1, {"b": None}], "\u00e9": True},
+            2**70,
+            "\ud800",
+        ]:
             self.assertEqual(_json.dumps(value), dumps(value))
             self.assertEqual(_json.loads(dumps(value)), value)
             self.assertEqual(loads(_json.dumps(value)), value)
-        self.assertEqual(_json.dumps.__qualname__, "_build.<locals>.dumps", "the fast way is not used")
+        self.assertEqual(
+            _json.dumps.__qualname__, "_build.<locals>.dumps", "the fast way is not used"
+        )
 
-    def test_wrong_texts(self):
+    def test_invalid_strings(self):
         for text in [b"", b"{", b"1 2", b"x", b'{"a":}']:
             with self.assertRaises(ValueError):
                 _json.loads(text)

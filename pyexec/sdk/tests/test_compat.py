@@ -11,16 +11,24 @@ from coflux._client import _added_fields, _compat, _transport
 
 SUBMIT = "/api/submit_workflow"
 LABELED = {"labels": {"a": "b"}}
-PROBES = {"5e4fd66": [], "4ed3e10": ["/api/remove_deployment"], "9a33083f": ["/api/remove_deployment", "/api/repair_step"]}
+PROBES = {
+    "5e4fd66": [],
+    "4ed3e10": ["/api/remove_deployment"],
+    "9a33083f": ["/api/remove_deployment", "/api/repair_step"],
+}
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """A load balancer that serves a mesh below /flows, and picks the builds of its server in turn.
-    """
+    """A load balancer that serves a mesh below /flows, and picks the builds of its server in turn."""
 
     def do_GET(self):
         self.rfile.read(int(self.headers["Content-Length"] or 0))
-        build, path, status, headers = next(self.server.builds), self.path.removeprefix("/flows"), 200, {}
+        build, path, status, headers = (
+            next(self.server.builds),
+            self.path.removeprefix("/flows"),
+            200,
+            {},
+        )
         required = self.headers["X-API-Version"].partition("; requires=")[2]
         self.server.requests += 1
         if build == "gateway":
@@ -58,7 +66,11 @@ class CompatTest(unittest.TestCase):
         self.url = f"http://127.0.0.1:{self.server.server_port}/flows"
         self.mesh = _transport.Mesh([_transport.parse(self.url)], {}, 60)
         future = {
-            f"POST {SUBMIT}": {**_added_fields.ADDED[f"POST {SUBMIT}"], "color": "", "steps.*.color": ""},
+            f"POST {SUBMIT}": {
+                **_added_fields.ADDED[f"POST {SUBMIT}"],
+                "color": "",
+                "steps.*.color": "",
+            },
             "GET /topics/things/{id}": {"?color": ""},
         }
         patch = mock.patch.dict(_added_fields.ADDED, future)
@@ -67,7 +79,11 @@ class CompatTest(unittest.TestCase):
 
     def ask(self, builds, path, body=None):
         """Returns the build that answered, or the unsupported fields."""
-        self.server.builds, self.server.requests, self.server.executed = itertools.cycle(builds.split()), 0, []
+        self.server.builds, self.server.requests, self.server.executed = (
+            itertools.cycle(builds.split()),
+            0,
+            [],
+        )
         try:
             answered = self.mesh.ask("GET" if body is None else "POST", path, body)
         except _transport.Refusal as refusal:
@@ -78,8 +94,7 @@ class CompatTest(unittest.TestCase):
         return answered
 
     def test_builds(self):
-        """One client asks them all, so nothing that it has learned from one may count for the next.
-        """
+        """One client asks them all, so nothing that it has learned from one may count for the next."""
         for builds, path, body, want, requests in [
             ("current", SUBMIT, LABELED, "current", 1),
             ("current", SUBMIT, {**LABELED, "color": False}, "color", 1),
@@ -89,20 +104,37 @@ class CompatTest(unittest.TestCase):
             ("4ed3e10", SUBMIT, {"priority": 0}, "4ed3e10", 3),
             ("4ed3e10", SUBMIT, {**LABELED, "priority": 0}, "labels.*", 3),
             ("5e4fd66", SUBMIT, {"priority": 0}, "priority", 2),
-            ("5e4fd66", SUBMIT, {"color": None, "namedArguments": {}, "requires": {"color": "red"}}, "5e4fd66", 1),
+            (
+                "5e4fd66",
+                SUBMIT,
+                {"color": None, "namedArguments": {}, "requires": {"color": "red"}},
+                "5e4fd66",
+                1,
+            ),
             ("5e4fd66", "/logs?run=R&last=", None, "5e4fd66", 1),
             ("9a33083f", "/logs?last=5", None, "9a33083f", 2),
             ("4ed3e10", "/logs?last=5", None, "?last", 2),
             ("9a33083f", "/topics/things/7?color=red", None, "?color", 1),
             ("4ed3e10 current 4ed3e10", SUBMIT, LABELED, "current", 5),
             ("9a33083f gateway current", SUBMIT, LABELED, "current", 3),
-            ("4ed3e10 current" + " 4ed3e10" * 20, SUBMIT, LABELED, "labels.*", _compat.MAX_ATTEMPTS + 1),
+            (
+                "4ed3e10 current" + " 4ed3e10" * 20,
+                SUBMIT,
+                LABELED,
+                "labels.*",
+                _compat.MAX_ATTEMPTS + 1,
+            ),
         ]:
             with self.subTest(builds=builds, path=path, body=body):
-                self.assertEqual((self.ask(builds, path, body), self.server.requests), (want, requests))
+                self.assertEqual(
+                    (self.ask(builds, path, body), self.server.requests), (want, requests)
+                )
 
     def test_message(self):
         self.ask("4ed3e10", SUBMIT, LABELED)
-        self.assertIn(f"the node at {self.url} runs an older version that does not support labels: upgrade that node", self.message)
+        self.assertIn(
+            f"the node at {self.url} runs an older version that does not support labels: upgrade that node",
+            self.message,
+        )
         self.ask("gateway 4ed3e10 4ed3e10", SUBMIT, LABELED)
         self.assertIn("may have been executed", self.message)

@@ -47,11 +47,19 @@ class ConversionTest(unittest.TestCase):
         for kind, given, want in [
             (datetime.date, "2026-03-01", DAY),
             ("datetime.date", "2026-03-01", DAY),
-            (datetime.datetime, "2026-03-01T12:00:00Z", datetime.datetime(2026, 3, 1, 12, tzinfo=datetime.timezone.utc)),
+            (
+                datetime.datetime,
+                "2026-03-01T12:00:00Z",
+                datetime.datetime(2026, 3, 1, 12, tzinfo=datetime.timezone.utc),
+            ),
             (datetime.timedelta, 90, datetime.timedelta(seconds=90)),
             (pathlib.Path, "a/b", pathlib.Path("a/b")),
             (decimal.Decimal, 1.5, decimal.Decimal("1.5")),
-            (uuid.UUID, "12345678123456781234567812345678", uuid.UUID(int=0x12345678123456781234567812345678)),
+            (
+                uuid.UUID,
+                "12345678123456781234567812345678",
+                uuid.UUID(int=0x12345678123456781234567812345678),
+            ),
             (Color, "r", Color.RED),
             (Color, "RED", Color.RED),
             (Model, {"a": 1}, ("model", {"a": 1})),
@@ -91,7 +99,9 @@ class ConversionTest(unittest.TestCase):
             pass
 
         given = [1, ["2026-03-01"], "r", {"p": "x"}]
-        self.assertEqual(_conversion.convert("fn", fn, given), [1, [DAY], Color.RED, {"p": pathlib.Path("x")}])
+        self.assertEqual(
+            _conversion.convert("fn", fn, given), [1, [DAY], Color.RED, {"p": pathlib.Path("x")}]
+        )
 
     def test_defaults_that_json_does_not_have(self):
         def fn(a, color: Color = Color.RED, b=1):
@@ -104,7 +114,9 @@ class ConversionTest(unittest.TestCase):
         def fn(day: datetime.date):
             pass
 
-        with self.assertRaisesRegex(TypeError, r"^fn\(\) was given 'soon' for 'day', which cannot become date: "):
+        with self.assertRaisesRegex(
+            TypeError, r"^fn\(\) was given 'soon' for 'day', which cannot become date: "
+        ):
             _conversion.convert("fn", fn, ["soon"])
 
 

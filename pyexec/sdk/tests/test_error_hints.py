@@ -11,7 +11,7 @@ from coflux import _errors
 from coflux._runtime import _error_hints
 
 
-class PathsTest(unittest.TestCase):
+class ErrorHintsTest(unittest.TestCase):
     def setUp(self):
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
@@ -27,7 +27,11 @@ class PathsTest(unittest.TestCase):
         try:
             fail()
         except Exception as exc:
-            text = _error_hints.hint(exc, os.path.join(self.root, "project/shop/flows.py"), os.path.join(self.root, "home"))
+            text = _error_hints.hint(
+                exc,
+                os.path.join(self.root, "project/shop/flows.py"),
+                os.path.join(self.root, "home"),
+            )
             return text.replace(self.root, "ROOT")
         self.fail("nothing was raised")
 
@@ -45,7 +49,9 @@ class PathsTest(unittest.TestCase):
             raise OSError('IO Error: No files found that match the pattern "data/beside.csv"')
 
         def of_another_execution():
-            raise type("Both", (_errors.ExecutionError, FileNotFoundError), {"filename": "data/beside.csv"})("t", "m")
+            raise type(
+                "Both", (_errors.ExecutionError, FileNotFoundError), {"filename": "data/beside.csv"}
+            )("t", "m")
 
         beside = 'lies at ROOT/project/shop/data/beside.csv. For a file beside the module, write Path(__file__).parent / "data/beside.csv".'
         for fail, want in (
@@ -54,31 +60,56 @@ class PathsTest(unittest.TestCase):
             (wrapped, beside),
             (only_message, beside),
             (lambda: os.stat("above.csv"), 'write Path(__file__).parent.parent / "above.csv".'),
-            (lambda: open("there.csv"), 'lies at ROOT/home/there.csv. Write "ROOT/home/there.csv".'),
-            (lambda: open("nowhere.csv"), 'is empty at first. For a file beside the module, write Path(__file__).parent / "nowhere.csv".'),
+            (
+                lambda: open("there.csv"),
+                'lies at ROOT/home/there.csv. Write "ROOT/home/there.csv".',
+            ),
+            (
+                lambda: open("nowhere.csv"),
+                'is empty at first. For a file beside the module, write Path(__file__).parent / "nowhere.csv".',
+            ),
             (lambda: subprocess.run(["./tool.sh"]), 'write Path(__file__).parent / "./tool.sh".'),
             (lambda: sqlite3.connect("data/jobs.db"), 'write Path(__file__).parent / "jobs.db".'),
             (lambda: subprocess.run(["no-such-program"]), ""),
-            (lambda: subprocess.run("ls data/*.csv", shell=True, check=True, stderr=subprocess.DEVNULL), 'write Path(__file__).parent / "data".'),
+            (
+                lambda: subprocess.run(
+                    "ls data/*.csv", shell=True, check=True, stderr=subprocess.DEVNULL
+                ),
+                'write Path(__file__).parent / "data".',
+            ),
             (lambda: subprocess.run(["sh", "-c", "exit 3"], check=True), ""),
             (no_files, beside),
             (lambda: open("/nowhere/x.csv"), ""),
-            (lambda: open("/tmp/coflux-run-77/x18/tmp1.csv"), "return coflux.asset(path) there, and call restore() on that here."),
-            (lambda: open("/srv/data/scratch/x18/out.csv"), "return coflux.asset(path) there, and call restore() on that here."),
+            (
+                lambda: open("/tmp/coflux-run-77/x18/tmp1.csv"),
+                "return coflux.asset(path) there, and call restore() on that here.",
+            ),
+            (
+                lambda: open("/srv/data/scratch/x18/out.csv"),
+                "return coflux.asset(path) there, and call restore() on that here.",
+            ),
             (lambda: open("/srv/data/scratch/xl/out.csv"), ""),
-            (lambda: open("/tmp/no-such-directory/x.csv"), "return coflux.asset(path) there, and call restore() on that here."),
+            (
+                lambda: open("/tmp/no-such-directory/x.csv"),
+                "return coflux.asset(path) there, and call restore() on that here.",
+            ),
             (lambda: open(b""), ""),
             (of_another_execution, ""),
             (lambda: int("x"), ""),
             (lambda: {}["DB_URL"], ""),
-            (lambda: os.environ["DB_URL"], "DB_URL is not set in the environment. If it is a secret, name it in @task(secrets=('DB_URL',))."),
+            (
+                lambda: os.environ["DB_URL"],
+                "DB_URL is not set in the environment. If it is a secret, name it in @task(secrets=('DB_URL',)).",
+            ),
         ):
             with self.subTest(want):
                 text = self.hint(fail)
                 self.assertTrue(text.endswith(want) if want else text == "", text)
 
     def test_files_that_were_not_deployed(self):
-        with unittest.mock.patch.dict(os.environ, COFLUX_DEPLOYED=os.path.join(self.root, "project")):
+        with unittest.mock.patch.dict(
+            os.environ, COFLUX_DEPLOYED=os.path.join(self.root, "project")
+        ):
             text = self.hint(lambda: open(os.path.join(self.root, "project/shop/data/ignored.csv")))
             self.assertIn('include = ["shop/data/ignored.csv"]', text)
             self.assertEqual(self.hint(lambda: open("/nowhere/x.csv")), "")

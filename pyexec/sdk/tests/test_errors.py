@@ -60,7 +60,9 @@ class Report:
 def caught(exc):
     """The exception as whoever waits for the task that raised it gets it."""
     error = json.loads(json.dumps(_traceback.describe(exc, None)))
-    return _failures.rebuild(error["type"], error["message"], error["exact"], error["traceback"], "clean, step 2")
+    return _failures.rebuild(
+        error["type"], error["message"], error["exact"], error["traceback"], "clean, step 2"
+    )
 
 
 def passed(value):
@@ -72,12 +74,21 @@ class ErrorsAreValuesTest(unittest.TestCase):
     def test_caught_ones_can_be_copied_pickled_and_passed_on(self):
         for exc in (ValueError("A"), KeyError("k"), FileNotFoundError(2, "no", "f.csv"), StockError("A", 3), Typed("t"), Own("a", "b"),
                     Frozen(5), MemoryError(), cf.ExecutionTimeout("late"), cf.ExecutionCancelled()):  # fmt: skip
-            for again in (copy.copy, copy.deepcopy, lambda e: pickle.loads(pickle.dumps(e)), passed, lambda e: passed(Report([e])).errors[0]):
+            for again in (
+                copy.copy,
+                copy.deepcopy,
+                lambda e: pickle.loads(pickle.dumps(e)),
+                passed,
+                lambda e: passed(Report([e])).errors[0],
+            ):
                 with self.subTest(type(exc).__name__):
                     got = again(caught(exc))
                     self.assertIs(type(got), type(exc))
                     self.assertEqual((str(got), got.args), (str(exc), exc.args))
-                    self.assertEqual(vars(got), {name: value for name, value in vars(exc).items() if name != "lock"})
+                    self.assertEqual(
+                        vars(got),
+                        {name: value for name, value in vars(exc).items() if name != "lock"},
+                    )
                     self.assertIn("in clean, step 2", str(got.__cause__))
 
     def test_own_ones_are_passed_with_their_causes_and_friends(self):
@@ -102,7 +113,12 @@ class ErrorsAreValuesTest(unittest.TestCase):
         for exc in (ValueError("A"), StockError("A", 3)):
             kind = type(caught(exc))
             self.assertEqual({type(exc): "handled"}.get(kind), "handled")
-            self.assertTrue(kind == type(exc) and type(exc) == kind and kind != KeyError and kind in (KeyError, type(exc)))
+            self.assertTrue(
+                kind == type(exc)
+                and type(exc) == kind
+                and kind != KeyError
+                and kind in (KeyError, type(exc))
+            )
         self.assertIs(type(type(caught(ValueError("A")))("row 3: A")), ValueError)
 
     def test_they_match_their_class_and_ours(self):

@@ -108,9 +108,18 @@ class ExecuteTest(unittest.TestCase):
         work = os.path.join(directory.name, "work")
         os.mkdir(work)
         package = os.path.dirname(os.path.dirname(coflux.__file__))
-        env = dict(os.environ, PYTHONPATH=os.pathsep.join([directory.name, package]), PYTHONDONTWRITEBYTECODE="1")
+        env = dict(
+            os.environ,
+            PYTHONPATH=os.pathsep.join([directory.name, package]),
+            PYTHONDONTWRITEBYTECODE="1",
+        )
         env.pop("COFLUX_PROTOCOL_FD", None)
-        self.process = subprocess.Popen([sys.executable, "-m", "coflux", "execute"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=env)
+        self.process = subprocess.Popen(
+            [sys.executable, "-m", "coflux", "execute"],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            env=env,
+        )
         self.addCleanup(self.end)
         self.work = work
         self.assertEqual(self.read(), {"method": "ready", "params": {"version": "0.11"}})
@@ -130,7 +139,14 @@ class ExecuteTest(unittest.TestCase):
         self.process.stdin.flush()
 
     def execute(self, target, *arguments, module="subject", **more):
-        params = {"execution_id": "E", "module": module, "target": target, "arguments": arguments, "working_dir": self.work, **more}
+        params = {
+            "execution_id": "E",
+            "module": module,
+            "target": target,
+            "arguments": arguments,
+            "working_dir": self.work,
+            **more,
+        }
         self.send({"method": "execute", "params": params})
 
     def final(self):
@@ -147,7 +163,10 @@ class ExecuteTest(unittest.TestCase):
     def test_a_module_that_cannot_be_imported(self):
         self.execute("x", module="absent")
         error = self.final()
-        self.assertEqual((error["type"], error["message"]), ("builtins.ModuleNotFoundError", "No module named 'absent'"))
+        self.assertEqual(
+            (error["type"], error["message"]),
+            ("builtins.ModuleNotFoundError", "No module named 'absent'"),
+        )
 
     def test_the_end_of_stdin_before_any_work(self):
         self.process.stdin.close()
@@ -157,7 +176,10 @@ class ExecuteTest(unittest.TestCase):
         self.execute("waits")
         self.assertEqual(self.read()["params"]["template"], "before")
         request = self.read()
-        self.assertEqual((request["method"], request["params"]["timeout_ms"], request["params"]["suspend"]), ("select", 1000, True))
+        self.assertEqual(
+            (request["method"], request["params"]["timeout_ms"], request["params"]["suspend"]),
+            ("select", 1000, True),
+        )
         self.send({"id": request["id"], "result": None})
         # An engine has killed it before.
         self.assertEqual(self.final()["type"], "builtins.TimeoutError")
@@ -173,14 +195,20 @@ class ExecuteTest(unittest.TestCase):
 
     def test_inputs_get_their_type_from_the_annotation(self):
         references = [["input", "R/i1"]], [["input", "R/i2"]]
-        self.execute("asks", *[inline({"type": "ref", "index": 0}, *reference) for reference in references])
+        self.execute(
+            "asks", *[inline({"type": "ref", "index": 0}, *reference) for reference in references]
+        )
         for name in ("R/i1", "R/i2"):
             request = self.read()
             self.assertEqual(request["params"]["handles"], [{"type": "input", "id": name}])
             outcome = {"winner": 0, "status": "ok", "value": inline({"a": 1})}
             self.send({"id": request["id"], "result": outcome})
         want = [["validated", {"a": 1}], {"a": 1}]
-        plain = json.loads(json.dumps(self.final()["value"]).replace('{"type": "dict", "items": ["a", 1]}', '{"a": 1}'))
+        plain = json.loads(
+            json.dumps(self.final()["value"]).replace(
+                '{"type": "dict", "items": ["a", 1]}', '{"a": 1}'
+            )
+        )
         self.assertEqual(plain, want)
 
     def test_secrets_are_there_after_the_import(self):
@@ -195,7 +223,9 @@ class ExecuteTest(unittest.TestCase):
     def test_a_filter_that_raises_replaces_the_error(self):
         self.execute("confused")
         error = self.final()
-        self.assertEqual((error["type"], error.get("retryable")), ("builtins.ZeroDivisionError", None))
+        self.assertEqual(
+            (error["type"], error.get("retryable")), ("builtins.ZeroDivisionError", None)
+        )
         self.assertIn("ValueError: x", error["traceback"])
 
     def test_a_file_that_lies_beside_the_module(self):
@@ -205,11 +235,13 @@ class ExecuteTest(unittest.TestCase):
         self.assertIn('write Path(__file__).parent / "subject.py"', message["params"]["template"])
         self.assertEqual(self.final()["type"], "builtins.FileNotFoundError")
 
-    def test_a_remote_error_that_goes_on_keeps_its_type(self):
+    def test_a_propagated_remote_error_keeps_its_type(self):
         self.execute("reraises")
         request = self.read()
         failure = {"type": "subject.Model.Odd", "message": "m"}
-        self.send({"id": request["id"], "result": {"winner": 0, "status": "error", "error": failure}})
+        self.send(
+            {"id": request["id"], "result": {"winner": 0, "status": "error", "error": failure}}
+        )
         error = self.final()
         self.assertEqual((error["type"], error["message"]), ("subject.Model.Odd", "m"))
 
@@ -229,18 +261,29 @@ class ExecuteTest(unittest.TestCase):
     def test_what_cannot_be_passed_on_fails(self):
         self.execute("nests")
         error = self.final()
-        self.assertEqual((error["type"], error["message"][:27]), ("builtins.TypeError", "nests() returned a value wi"))
+        self.assertEqual(
+            (error["type"], error["message"][:27]),
+            ("builtins.TypeError", "nests() returned a value wi"),
+        )
         self.assertEqual(error["traceback"], "")
 
-    def test_a_body_with_yield_goes_on_after_its_result(self):
+    def test_a_generator_continues_after_its_result(self):
         self.execute("yields")
         request = self.read()
-        self.assertEqual((request["method"], request["params"]), ("stream_register", {"execution_id": "E", "position": 0, "buffer": 0}))
+        self.assertEqual(
+            (request["method"], request["params"]),
+            ("stream_register", {"execution_id": "E", "position": 0, "buffer": 0}),
+        )
         self.send({"id": request["id"], "result": {"id": "E_0", "index": 0, "head": -1}})
         message = self.read()
-        self.assertEqual((message["method"], message["params"]["result"]), ("execution_result", inline({"type": "stream", "id": "E_0"})))
+        self.assertEqual(
+            (message["method"], message["params"]["result"]),
+            ("execution_result", inline({"type": "stream", "id": "E_0"})),
+        )
         self.send({"method": "stream_demand", "params": {"index": 0, "n": 2}})
-        self.assertEqual([self.read()["method"] for _ in range(3)], ["log", "stream_append", "stream_close"])
+        self.assertEqual(
+            [self.read()["method"] for _ in range(3)], ["log", "stream_append", "stream_close"]
+        )
         self.process.stdin.close()  # as a node does once the streams have ended
         self.assertIsNone(self.read())
         self.assertEqual(self.process.wait(10), 0)
@@ -255,7 +298,11 @@ class ExecuteTest(unittest.TestCase):
             self.assertEqual(message["params"].get("again"), again)
 
     def test_logging_from_info_on_unless_a_level_is_set(self):
-        for level, want in ((None, ["as usual", "odd"]), ("DEBUG", ["a detail", "as usual", "odd"]), ("WARNING", ["odd"])):
+        for level, want in (
+            (None, ["as usual", "odd"]),
+            ("DEBUG", ["a detail", "as usual", "odd"]),
+            ("WARNING", ["odd"]),
+        ):
             with self.subTest(level):
                 self.end()
                 self.setUp()
@@ -267,7 +314,9 @@ class ExecuteTest(unittest.TestCase):
 class UsageTest(unittest.TestCase):
     def test_usage(self):
         for args in ([], ["discover"], ["execute", "x"], ["odd"]):
-            run = subprocess.run([sys.executable, "-m", "coflux", *args], capture_output=True, text=True)
+            run = subprocess.run(
+                [sys.executable, "-m", "coflux", *args], capture_output=True, text=True
+            )
             self.assertEqual(run.returncode, 2)
             self.assertIn("The commands for people are", run.stderr)
             self.assertIn("usage: python -m coflux discover", run.stderr)

@@ -33,7 +33,9 @@ class Pair(NamedTuple):
     file: File
 
 
-def report(sales: Annotated[File, ".csv"], more: list[File] = [], old: File | None = None) -> None: ...
+def report(
+    sales: Annotated[File, ".csv"], more: list[File] = [], old: File | None = None
+) -> None: ...
 
 
 class Files(unittest.TestCase):
@@ -87,43 +89,75 @@ class Files(unittest.TestCase):
             self.passed(File(self.directory))
 
     def test_notes_become_limits_and_help(self):
-        def noted(copies: Annotated[int | None, range(1, 6), "how many"], file: Annotated[File, ".csv", "the export"], free: Annotated[object, "x"]): ...
+        def noted(
+            copies: Annotated[int | None, range(1, 6), "how many"],
+            file: Annotated[File, ".csv", "the export"],
+            free: Annotated[object, "x"],
+        ): ...
 
         schemas = _schemas.schemas(noted)
-        self.assertEqual(schemas["copies"], {"anyOf": [{"type": "integer"}, {"type": "null"}], "limits": {"minimum": 1, "maximum": 5}, "description": "how many"})
-        self.assertEqual((schemas["file"]["description"], schemas["file"]["endings"]), ("the export", [".csv"]))
+        self.assertEqual(
+            schemas["copies"],
+            {
+                "anyOf": [{"type": "integer"}, {"type": "null"}],
+                "limits": {"minimum": 1, "maximum": 5},
+                "description": "how many",
+            },
+        )
+        self.assertEqual(
+            (schemas["file"]["description"], schemas["file"]["endings"]), ("the export", [".csv"])
+        )
         self.assertNotIn("free", schemas)
 
     @unittest.skipUnless(importlib.util.find_spec("pydantic"), "needs pydantic")
     def test_a_decimal_has_limits(self):
         from pydantic import Field
 
-        def pay(a: Annotated[Decimal, Field(gt=0, le=999.5)], b: Annotated[Decimal | None, Field(gt=Decimal(0), le="999.50")]): ...
+        def pay(
+            a: Annotated[Decimal, Field(gt=0, le=999.5)],
+            b: Annotated[Decimal | None, Field(gt=Decimal(0), le="999.50")],
+        ): ...
 
         limits = [schema["limits"] for schema in _schemas.schemas(pay).values()]
-        self.assertEqual(limits, [{"exclusiveMinimum": 0, "maximum": 999.5, "numberInText": True}] * 2)
+        self.assertEqual(
+            limits, [{"exclusiveMinimum": 0, "maximum": 999.5, "numberInText": True}] * 2
+        )
 
     def test_endings_count_for_each_file(self):
         def noted(one: Annotated[File | None, ".pdf"], many: Annotated[list[File], ".pdf"]): ...
 
         schemas, csv = _schemas.schemas(noted), asset(self.path)
-        self.assertEqual([schemas["one"]["anyOf"][0]["endings"], schemas["many"]["items"]["endings"]], [[".pdf"]] * 2)
+        self.assertEqual(
+            [schemas["one"]["anyOf"][0]["endings"], schemas["many"]["items"]["endings"]],
+            [[".pdf"]] * 2,
+        )
         for arguments in ([csv, []], [None, [csv]]):
             with self.assertRaisesRegex(TypeError, "does not end with .pdf"):
                 _conversion.convert("noted", noted, arguments)
 
-    def test_fields_take_files_and_no_texts(self):
+    def test_file_fields_reject_strings(self):
         def nested(order: Order, pair: Pair): ...
 
         one, text = asset(self.path), str(self.path)
         order, pair = _conversion.convert("nested", nested, [{"file": one, "unknown": 1}, [1, one]])
         self.check(order["file"])
         self.check(pair.file)
-        for arguments in ([{"file": text}], [{"parts": [{"file": text}]}], [{}, [1, text]], [{}, {"count": 1, "file": text}]):
+        for arguments in (
+            [{"file": text}],
+            [{"parts": [{"file": text}]}],
+            [{}, [1, text]],
+            [{}, {"count": 1, "file": text}],
+        ):
             with self.assertRaisesRegex(TypeError, "no file that was sent along"):
                 _conversion.convert("nested", nested, arguments)
         schemas = _schemas.schemas(nested)
-        self.assertEqual([schemas["order"]["properties"]["file"]["title"], schemas["pair"]["anyOf"][1]["prefixItems"][1]["title"]], ["a file"] * 2)
+        self.assertEqual(
+            [
+                schemas["order"]["properties"]["file"]["title"],
+                schemas["pair"]["anyOf"][1]["prefixItems"][1]["title"],
+            ],
+            ["a file"] * 2,
+        )
 
     def test_share_names_groups(self):
         self.assertEqual(_sharing.groups("sales, office"), ["office", "sales"])

@@ -14,12 +14,18 @@ class HistoryTest(EngineTest):
         patch = mock.patch.object(_history, "uses_checkpoints", False)
         patch.start()
         self.addCleanup(patch.stop)
-        self.context.history = _history.History(self.context, {"next_id": 9, "observations": observations}, None)
+        self.context.history = _history.History(
+            self.context, {"next_id": 9, "observations": observations}, None
+        )
         self.call = cf.stub("m")(lambda: None)
         self.call.name, self.call.refusal = "call", ""
 
     def observed(self):
-        return [(each["kind"], each["key"], each["value"]) for params in self.sent("checkpoint_update") for each in params["observations"]]
+        return [
+            (each["kind"], each["key"], each["value"])
+            for params in self.sent("checkpoint_update")
+            for each in params["observations"]
+        ]
 
     def test_plain_calls_record_nothing(self):
         self.begin()
@@ -50,9 +56,14 @@ class HistoryTest(EngineTest):
         self.answers["select"] = lambda params: outcome(value=7)
         a, b = cf.Execution("R:2:1", "m", "t"), cf.Execution("R:3:1", "m", "t")
         self.assertEqual([a.poll(60), a.poll(60), cf.select([a, b])[0]], [None, None, b])
-        self.assertEqual(cf.now(), datetime.datetime(1970, 1, 1, 0, 0, 1, 500_000, datetime.timezone.utc))
+        self.assertEqual(
+            cf.now(), datetime.datetime(1970, 1, 1, 0, 0, 1, 500_000, datetime.timezone.utc)
+        )
         cf.sleep("1h")
-        self.assertEqual([params["handles"] for params in self.sent("select")], [[{"type": "execution", "id": "R:3:1"}]])
+        self.assertEqual(
+            [params["handles"] for params in self.sent("select")],
+            [[{"type": "execution", "id": "R:3:1"}]],
+        )
         self.assertEqual(a.poll(), 7)
 
     def test_time_is_refused_where_it_cannot_be_recorded(self):

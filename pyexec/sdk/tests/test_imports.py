@@ -6,7 +6,10 @@ import unittest
 from pathlib import Path
 
 ROOT = Path(__file__).parent.parent
-MODULES = {".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path for path in (ROOT / "coflux").rglob("*.py")}
+MODULES = {
+    ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path
+    for path in (ROOT / "coflux").rglob("*.py")
+}
 
 
 def imports(node):
@@ -26,7 +29,10 @@ def imports(node):
         yield from imports(child)
 
 
-GRAPH = {name: set(imports(ast.parse(path.read_bytes()))) & MODULES.keys() for name, path in MODULES.items()}
+GRAPH = {
+    name: set(imports(ast.parse(path.read_bytes()))) & MODULES.keys()
+    for name, path in MODULES.items()
+}
 
 
 class ImportRules(unittest.TestCase):
@@ -43,5 +49,9 @@ class ImportRules(unittest.TestCase):
             "coflux._client": ("coflux._client", "coflux._runtime._fix"),
         }
         for package, importers in allowed.items():
-            found = [name for name, used in GRAPH.items() if any(each.startswith(package) for each in used) and not name.startswith(importers)]
+            found = [
+                name
+                for name, used in GRAPH.items()
+                if any(each.startswith(package) for each in used) and not name.startswith(importers)
+            ]
             self.assertEqual(found, [], f"these modules import {package}")

@@ -8,14 +8,20 @@ import unittest.mock
 from coflux._runtime import _install_hints
 
 
-class PackagesTest(unittest.TestCase):
+class InstallHintsTest(unittest.TestCase):
     def test_the_command_that_helps(self):
         for module, deployed, wanted in (
-            ("yaml", "", f"Tasks run with {sys.executable}, because it was asked for. If yaml is a package, .* install .*pyyaml$"),
+            (
+                "yaml",
+                "",
+                f"Tasks run with {sys.executable}, because it was asked for. If yaml is a package, .* install .*pyyaml$",
+            ),
             ("yaml", "/code", "name pyyaml in requirements.txt"),
             ("os.nothing", "", "^$"),
         ):
-            with unittest.mock.patch.dict(os.environ, COFLUX_DEPLOYED=deployed, COFLUX_PYTHON_BECAUSE="it was asked for"):
+            with unittest.mock.patch.dict(
+                os.environ, COFLUX_DEPLOYED=deployed, COFLUX_PYTHON_BECAUSE="it was asked for"
+            ):
                 self.assertRegex(_install_hints.hint(ModuleNotFoundError(name=module)), wanted)
 
 

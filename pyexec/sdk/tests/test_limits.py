@@ -6,7 +6,10 @@ from coflux import _limits, task
 class Limits(unittest.TestCase):
     def test_values(self):
         self.assertEqual(_limits.parse(None), {})
-        self.assertEqual(_limits.parse({"memory": "2G", "cpu": 60, "files": 64}), {"memory": 2 << 30, "cpu": 60, "files": 64})
+        self.assertEqual(
+            _limits.parse({"memory": "2G", "cpu": 60, "files": 64}),
+            {"memory": 2 << 30, "cpu": 60, "files": 64},
+        )
         self.assertEqual(_limits.parse({"memory": 1 << 30}), {"memory": 1 << 30})
         self.assertEqual(_limits.parse({"memory": "65536K"}), {"memory": 64 << 20})
 
@@ -30,14 +33,20 @@ class Limits(unittest.TestCase):
 
     def test_needs(self):
         self.assertEqual(_limits.resources(None), {})
-        self.assertEqual(_limits.resources({"gpu": 2, "memory": "8G", "my-licence_1": 0.25}), {"gpu": 2, "memory": 8 << 30, "my-licence_1": 0.25})
+        self.assertEqual(
+            _limits.resources({"gpu": 2, "memory": "8G", "my-licence_1": 0.25}),
+            {"gpu": 2, "memory": 8 << 30, "my-licence_1": 0.25},
+        )
         for needs, said in (
             ({"gpu": 0}, "'gpu' cannot be 0. Give a number"),
             ({"gpu": 1.5}, "Give a whole number, or a part of one GPU"),
             ({"gpu": True}, "cannot be True"),
             ({"gpu": "1"}, "cannot be '1'"),
             ({"gpu": float("nan")}, "cannot be nan"),
-            ({"memory": "200MB"}, "needs: 'memory' cannot be '200MB'. Give a whole number, or a size such as '200M'"),
+            (
+                {"memory": "200MB"},
+                "needs: 'memory' cannot be '200MB'. Give a whole number, or a size such as '200M'",
+            ),
             ({"a b": 1}, "'a b' cannot be a resource"),
             ({"": 1}, "'' cannot be a resource"),
         ):
@@ -50,7 +59,9 @@ class Limits(unittest.TestCase):
         for limits, memory in ((None, 1 << 30), ({"memory": "2G"}, 2 << 30), ({"cpu": 5}, 1 << 30)):
             with self.subTest(limits):
                 target = task(needs={"memory": "1G"}, limits=limits)(lambda: None)
-                self.assertEqual((target.limits["memory"], target.needs), (memory, {"memory": 1 << 30}))
+                self.assertEqual(
+                    (target.limits["memory"], target.needs), (memory, {"memory": 1 << 30})
+                )
 
     def test_decorator(self):
         @task(limits={"cpu": 5})
@@ -83,10 +94,34 @@ class Limits(unittest.TestCase):
         @task(rate={"api": "10/m", "{table}": "100/15m"}, concurrency={"api": 2})
         def load(table): ...
 
-        bounds = [("api", {"limit": 2}), ("api", {"limit": 0, "rate": {"count": 10, "period": 60_000}})]
-        self.assertEqual(load.shared, [*bounds, ("{table}", {"limit": 0, "rate": {"count": 100, "period": 900_000}})])
-        for rate in ("10", "/m", "0/m", "10/0m", "10/w", "10/32d", "-1/m", "1.5/s", "10/m ", "²/m", 10, None):
-            with self.subTest(rate), self.assertRaisesRegex(ValueError, "rate: 'api' cannot have the rate .* such as '10/m'"):
+        bounds = [
+            ("api", {"limit": 2}),
+            ("api", {"limit": 0, "rate": {"count": 10, "period": 60_000}}),
+        ]
+        self.assertEqual(
+            load.shared,
+            [*bounds, ("{table}", {"limit": 0, "rate": {"count": 100, "period": 900_000}})],
+        )
+        for rate in (
+            "10",
+            "/m",
+            "0/m",
+            "10/0m",
+            "10/w",
+            "10/32d",
+            "-1/m",
+            "1.5/s",
+            "10/m ",
+            "²/m",
+            10,
+            None,
+        ):
+            with (
+                self.subTest(rate),
+                self.assertRaisesRegex(
+                    ValueError, "rate: 'api' cannot have the rate .* such as '10/m'"
+                ),
+            ):
 
                 @task(rate={"api": rate})
                 def wrong(): ...

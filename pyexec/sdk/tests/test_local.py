@@ -57,7 +57,9 @@ class LocalTest(unittest.TestCase):
         self.assertEqual((flow(100), flow.submit(3).result()), (9900, 6))
         self.assertEqual((double.map(range(4)), double.map([])), ([0, 2, 4, 6], []))
         self.assertEqual(double.map(range(4), chunksize=3), [0, 2, 4, 6])
-        self.assertEqual([type(each) for each in double.map([1, None], return_exceptions=True)], [int, TypeError])
+        self.assertEqual(
+            [type(each) for each in double.map([1, None], return_exceptions=True)], [int, TypeError]
+        )
         with self.assertRaises(KeyError) as caught:
             fails.submit().result()
         self.assertEqual(caught.exception.args, ("k",))
@@ -86,27 +88,44 @@ class LocalTest(unittest.TestCase):
                 file.write(source)
                 file.flush()
                 env = dict(os.environ, PYTHONPATH=os.path.dirname(os.path.dirname(cf.__file__)))
-                done = subprocess.run([sys.executable, file.name], input=output, capture_output=True, env=env, check=False)
+                done = subprocess.run(
+                    [sys.executable, file.name],
+                    input=output,
+                    capture_output=True,
+                    env=env,
+                    check=False,
+                )
                 output = done.stdout
         return output.decode(), done.stderr.decode()
 
-    @unittest.skipIf(importlib.util.find_spec("cloudpickle") is None, "cloudpickle is not installed")
+    @unittest.skipIf(
+        importlib.util.find_spec("cloudpickle") is None, "cloudpickle is not installed"
+    )
     def test_tasks_of_a_script_reach_the_processes_of_joblib(self):
         head = "import sys, pickle\nfrom coflux import task\n"
         sends = "import cloudpickle\n@task(retries=2)\ndef power(x, n=3): return x if n == 1 else x * power(x, n - 1)\n"
-        said = self.script(head + sends + "sys.stdout.buffer.write(cloudpickle.dumps(power))", head + "print(pickle.loads(sys.stdin.buffer.read())(2))")
+        said = self.script(
+            head + sends + "sys.stdout.buffer.write(cloudpickle.dumps(power))",
+            head + "print(pickle.loads(sys.stdin.buffer.read())(2))",
+        )
         self.assertEqual(said, ("8\n", ""))
 
     @unittest.skipIf(sys.version_info < (3, 11), "exceptions have no notes")
     def test_a_script_says_that_it_tries_nothing_again(self):
         text = "from coflux import task\n@task(retries={})\ndef fails(): return 1 / 0\nfails()"
-        self.assertIn("fails has retries, but not under plain Python: 'coflux run ", self.script(text.format(2))[1])
+        self.assertIn(
+            "fails has retries, but not under plain Python: 'coflux run ",
+            self.script(text.format(2))[1],
+        )
         self.assertNotIn("plain Python", self.script(text.format(0))[1])
 
     @unittest.skipIf(sys.version_info < (3, 11), "exceptions have no notes")
     def test_a_script_says_where_secrets_come_from(self):
         text = "import os\nfrom coflux import task\n@task(secrets=('NO_SUCH_SECRET',))\ndef reads(): return os.environ[{!r}]\nreads()"
-        self.assertIn("set it there, for example with 'export NO_SUCH_SECRET=...'", self.script(text.format("NO_SUCH_SECRET"))[1])
+        self.assertIn(
+            "set it there, for example with 'export NO_SUCH_SECRET=...'",
+            self.script(text.format("NO_SUCH_SECRET"))[1],
+        )
         self.assertNotIn("is a secret", self.script(text.format("NO_SUCH_VARIABLE"))[1])
 
     def test_one_argument_too_many(self):
@@ -130,7 +149,11 @@ class LocalTest(unittest.TestCase):
 
     def test_event_loops(self):
         async def main():
-            return [await later(1), await later.submit(2), *await asyncio.gather(double.submit(3), later(4))]
+            return [
+                await later(1),
+                await later.submit(2),
+                *await asyncio.gather(double.submit(3), later(4)),
+            ]
 
         self.assertEqual(asyncio.run(main()), [1, 2, 6, 4])
 
@@ -139,8 +162,19 @@ class LocalTest(unittest.TestCase):
         who await it.
         """
         run, loop = asyncio.run, asyncio.new_event_loop()
-        self.assertEqual([asyncio.run(later(1)), run(later(max(2, 1))), loop.run_until_complete(later(3)), later(4)], [1, 2, 3, 4])
-        self.assertEqual((asyncio.run(later(x=5), debug=False), asyncio.run(asyncio.wait_for(later(6), 60))), (5, 6))
+        self.assertEqual(
+            [
+                asyncio.run(later(1)),
+                run(later(max(2, 1))),
+                loop.run_until_complete(later(3)),
+                later(4),
+            ],
+            [1, 2, 3, 4],
+        )
+        self.assertEqual(
+            (asyncio.run(later(x=5), debug=False), asyncio.run(asyncio.wait_for(later(6), 60))),
+            (5, 6),
+        )
         self.assertEqual([asyncio.run(later(1)), str(later(2))], [1, "2"])
         loop.close()
 
@@ -180,21 +214,35 @@ class LocalTest(unittest.TestCase):
         cf.select([other, quick], cancel_remaining=True)
         self.assertRaises(cf.ExecutionCancelled, other.result)
 
-    def test_what_is_said_and_measured(self):
+    def test_logs_and_metrics(self):
         with mock.patch("sys.stderr") as stderr:
             cf.log_info("cleaned {name}", name="a")
-        self.assertEqual("".join(call.args[0] for call in stderr.write.call_args_list), "info: cleaned a\n")
+        self.assertEqual(
+            "".join(call.args[0] for call in stderr.write.call_args_list), "info: cleaned a\n"
+        )
         self.assertEqual(list(cf.progress([1, 2])), [1, 2])
 
     def test_questions_are_asked_on_the_terminal(self):
-        for model, typed, want in [(bool, "true", True), (str, "5", "5"), (None, '{"a": 1}', {"a": 1}), (None, "text", "text")]:
+        for model, typed, want in [
+            (bool, "true", True),
+            (str, "5", "5"),
+            (None, '{"a": 1}', {"a": 1}),
+            (None, "text", "text"),
+        ]:
             with mock.patch("builtins.input", return_value=typed) as asked:
                 self.assertEqual(cf.Prompt("Publish {what}?", model)(what="it"), want)
             asked.assert_called_once_with("Publish it?\n> ")
 
     def test_answers_have_to_fit(self):
-        for model, typed, want in [(bool, ["maybe", "no"], False), (bool, ["False"], False), (int, ["three", "true", "3"], 3)]:
-            with mock.patch("builtins.input", side_effect=typed) as asked, mock.patch("builtins.print"):
+        for model, typed, want in [
+            (bool, ["maybe", "no"], False),
+            (bool, ["False"], False),
+            (int, ["three", "true", "3"], 3),
+        ]:
+            with (
+                mock.patch("builtins.input", side_effect=typed) as asked,
+                mock.patch("builtins.print"),
+            ):
                 self.assertIs(cf.Prompt("Publish?", model)(), want)
             self.assertEqual(asked.call_count, len(typed))
 
@@ -218,7 +266,9 @@ class LocalTest(unittest.TestCase):
         self.assertEqual(twice(), 2)
 
     def test_handles_of_runs_are_refused(self):
-        with self.assertRaisesRegex(RuntimeError, "^R:2:1 belongs to a run, and this process is not part of one$"):
+        with self.assertRaisesRegex(
+            RuntimeError, "^R:2:1 belongs to a run, and this process is not part of one$"
+        ):
             cf.Execution("R:2:1", "m", "t").result()
 
 

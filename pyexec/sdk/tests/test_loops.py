@@ -46,17 +46,44 @@ class LoopsTest(unittest.TestCase):
     def test_blocks(self):
         with tempfile.TemporaryDirectory() as directory:
             for number, (body, want) in enumerate(CASES.items()):
-                path, source = os.path.join(directory, f"{number}.py"), f"def f{number}():\n" + textwrap.indent(body, "  ")
+                path, source = (
+                    os.path.join(directory, f"{number}.py"),
+                    f"def f{number}():\n" + textwrap.indent(body, "  "),
+                )
                 with open(path, "w") as file:
                     file.write(source)
                 names = {}
                 exec(compile(source, path, "exec"), names)
-                reads, (write,), (call,) = ([n for n, line in enumerate(source.splitlines(), 1) if part in line] for part in (".get()", ".set(", "call("))
-                blocks, _ = _loops.blocks(names[f"f{number}"].__code__, write, frozenset(reads), frozenset(reads), frozenset([call]), False)
-                got = next(("done" if block.certain else "maybe" for block in sorted(blocks, key=lambda block: not block.certain) if block.first <= call <= block.last), "replayed")
+                reads, (write,), (call,) = (
+                    [n for n, line in enumerate(source.splitlines(), 1) if part in line]
+                    for part in (".get()", ".set(", "call(")
+                )
+                blocks, _ = _loops.blocks(
+                    names[f"f{number}"].__code__,
+                    write,
+                    frozenset(reads),
+                    frozenset(reads),
+                    frozenset([call]),
+                    False,
+                )
+                got = next(
+                    (
+                        "done" if block.certain else "maybe"
+                        for block in sorted(blocks, key=lambda block: not block.certain)
+                        if block.first <= call <= block.last
+                    ),
+                    "replayed",
+                )
                 with self.subTest(body):
                     self.assertEqual(got, want)
 
     def test_without_source_nothing_is_certain(self):
-        blocks, _ = _loops.blocks(compile("pass", "<string>", "exec"), 1, frozenset([1]), frozenset([1]), frozenset(), False)
+        blocks, _ = _loops.blocks(
+            compile("pass", "<string>", "exec"),
+            1,
+            frozenset([1]),
+            frozenset([1]),
+            frozenset(),
+            False,
+        )
         self.assertEqual([block.certain for block in blocks], [False])

@@ -108,7 +108,9 @@ class MapTest(EngineTest):
         self.reported = []  # params of the submissions of failed items
         self.item_answer = None  # answers those, in place of running the item again
         self.pace = 0.001  # seconds that each item is said to take
-        self.answers.update(submit_execution=self.submit, select=self.select, flush=lambda params: None)
+        self.answers.update(
+            submit_execution=self.submit, select=self.select, flush=lambda params: None
+        )
 
     def submit(self, params):
         if params["type"] == "item":
@@ -130,14 +132,25 @@ class MapTest(EngineTest):
             try:
                 return outcome(value=target.fn(*given))
             except ValueError as exc:
-                return {"winner": 0, "status": "error", "error": {"type": "builtins.ValueError", "message": str(exc)}}
+                return {
+                    "winner": 0,
+                    "status": "error",
+                    "error": {"type": "builtins.ValueError", "message": str(exc)},
+                }
         items, settings = given
         results, failures = [], {}
         for item in items[: max(1, int(1 / self.pace))]:
             try:
                 results.append(target.fn(item))
             except ValueError as exc:
-                failures[len(results)] = {"status": "error", "error": {"type": "builtins.ValueError", "message": str(exc), "retryable": True}}
+                failures[len(results)] = {
+                    "status": "error",
+                    "error": {
+                        "type": "builtins.ValueError",
+                        "message": str(exc),
+                        "retryable": True,
+                    },
+                }
                 results.append(None)
         found = {"results": results, "failures": failures, "seconds": self.pace * len(results)}
         return {"winner": 0, "status": "ok", "value": _codec.serialize(found, self.directory.name)}
@@ -164,7 +177,9 @@ class MapTest(EngineTest):
     def test_a_task_whose_calls_count_one_by_one_has_no_batches(self):
         self.assertEqual(len(cached.map(range(300))), 300)
         self.assertEqual((len(self.calls), self.batches()), (300, []))
-        with self.assertRaisesRegex(ValueError, "cannot be called in batches, because it has a cache"):
+        with self.assertRaisesRegex(
+            ValueError, "cannot be called in batches, because it has a cache"
+        ):
             cached.map(range(3), chunksize=2)
         self.context.memo = True  # of the run
         with self.assertRaisesRegex(ValueError, "because it has a memo"):
@@ -179,7 +194,11 @@ class MapTest(EngineTest):
     def test_the_sizes_of_batches_are_the_same_for_a_caller_that_is_called_again(self):
         double.map(range(5000))
         first = sorted(str(call["arguments"]) for call in self.calls.values())
-        found = {name: value for params in self.sent("checkpoint_update") for name, value in params["set"].items()}
+        found = {
+            name: value
+            for params in self.sent("checkpoint_update")
+            for name, value in params["set"].items()
+        }
         self.calls.clear()
         self.pace = 0.0005
         self.context.checkpoints, self.context.maps = found, 0
@@ -190,13 +209,19 @@ class MapTest(EngineTest):
         self.addCleanup(setattr, _loader, "_seconds", 0.0)
         _loader._seconds = 5.0
         self.assertEqual(double.map(range(5000)), [2 * n for n in range(5000)])
-        self.assertEqual({call.get("items") for call in [*self.calls.values()][: _map.INITIAL_WINDOW]}, {1})
+        self.assertEqual(
+            {call.get("items") for call in [*self.calls.values()][: _map.INITIAL_WINDOW]}, {1}
+        )
         self.assertLess(len(self.calls), 300)
         # It is called again, in a process that did not import it.
         first = sorted(str(call["arguments"]) for call in self.calls.values())
         _loader._seconds = 0.0
         self.calls.clear()
-        self.context.checkpoints = {name: value for params in self.sent("checkpoint_update") for name, value in params["set"].items()}
+        self.context.checkpoints = {
+            name: value
+            for params in self.sent("checkpoint_update")
+            for name, value in params["set"].items()
+        }
         self.context.maps = 0
         double.map(range(5000))
         self.assertEqual(sorted(str(call["arguments"]) for call in self.calls.values()), first)
@@ -209,8 +234,13 @@ class MapTest(EngineTest):
         self.calls.clear()
         with self.assertRaisesRegex(ValueError, "no"):
             picky.map(range(200))
-        self.assertEqual([call["arguments"][0]["value"] for call in self.calls.values() if "items" not in call], [100])
-        self.assertEqual((len(double.map(range(50))), len(self.batches()[-1]["arguments"])), (50, 2))
+        self.assertEqual(
+            [call["arguments"][0]["value"] for call in self.calls.values() if "items" not in call],
+            [100],
+        )
+        self.assertEqual(
+            (len(double.map(range(50))), len(self.batches()[-1]["arguments"])), (50, 2)
+        )
 
     def test_steps_that_need_a_gpu_are_batches(self):
         trained.map(range(1000))
@@ -220,7 +250,10 @@ class MapTest(EngineTest):
         self.context.maps = 48
         for _ in range(4):
             double.map(range(70))
-        self.assertEqual({name for params in self.sent("checkpoint_update") for name in params["set"]}, {"_maps0", "_maps1"})
+        self.assertEqual(
+            {name for params in self.sent("checkpoint_update") for name in params["set"]},
+            {"_maps0", "_maps1"},
+        )
         self.context.maps = _batch_sizes.MAX_BATCHED_MAPS
         self.calls.clear()
         self.assertEqual((len(double.map(range(300))), self.batches()), (300, []))
@@ -248,7 +281,13 @@ class MapTest(EngineTest):
         with self.assertRaisesRegex(ValueError, "no"):
             picky.map(range(200), chunksize=50)
         again = [call for call in self.calls.values() if "items" not in call]
-        self.assertEqual([(call["arguments"][0]["value"], call["retries"]["limit"], call["delay"]) for call in again], [(100, 1, 1000)])
+        self.assertEqual(
+            [
+                (call["arguments"][0]["value"], call["retries"]["limit"], call["delay"])
+                for call in again
+            ],
+            [(100, 1, 1000)],
+        )
 
     def failure_stands(self, params):
         return {**self.submitted(params), "execution_id": params["item"]["batch"]}
@@ -257,7 +296,11 @@ class MapTest(EngineTest):
         """Begins another attempt, and returns the arguments of the calls of the previous one."""
         made = sorted(str(call["arguments"]) for call in self.calls.values())
         self.calls.clear()
-        self.context.checkpoints = {name: value for params in self.sent("checkpoint_update") for name, value in params["set"].items()}
+        self.context.checkpoints = {
+            name: value
+            for params in self.sent("checkpoint_update")
+            for name, value in params["set"].items()
+        }
         self.context.maps = 0
         return made
 
@@ -265,7 +308,10 @@ class MapTest(EngineTest):
         self.item_answer = self.failure_stands
         with self.assertRaisesRegex(ValueError, "odd"):
             even.map([0, 1, 2, 2, 3, 3], chunksize=2)
-        self.assertEqual([(call["item"]["index"], call["arguments"][0]["value"]) for call in self.reported], [(1, 1), (4, 3), (5, 3)])
+        self.assertEqual(
+            [(call["item"]["index"], call["arguments"][0]["value"]) for call in self.reported],
+            [(1, 1), (4, 3), (5, 3)],
+        )
 
     def test_an_item_gives_the_result_of_its_step(self):
         self.results["R:3:1"] = outcome(value="repaired")
@@ -284,13 +330,18 @@ class MapTest(EngineTest):
 
     def test_only_some_of_many_failures_get_a_step(self):
         self.item_answer = self.failure_stands
-        self.addCleanup(setattr, _failed_items, "_is_first_attempt", _failed_items._is_first_attempt)
+        self.addCleanup(
+            setattr, _failed_items, "_is_first_attempt", _failed_items._is_first_attempt
+        )
         for asked in (_failed_items.MAX_RECORDED, 150):
             self.reported.clear()
             found = even.map(range(300), chunksize=50, return_exceptions=True)
             self.assertEqual([isinstance(each, ValueError) for each in found], [False, True] * 150)
             self.assertEqual(len(self.reported), asked)
-            self.assertEqual(sum(not call["item"]["unrecorded"] for call in self.reported), _failed_items.MAX_RECORDED)
+            self.assertEqual(
+                sum(not call["item"]["unrecorded"] for call in self.reported),
+                _failed_items.MAX_RECORDED,
+            )
             _failed_items._is_first_attempt = lambda: False
 
     def test_maps_keep_their_batches_in_another_order(self):
@@ -305,7 +356,9 @@ class MapTest(EngineTest):
         self.assertEqual(self.again(), first)
 
     def test_sizes_without_an_owner_are_found(self):
-        self.context.checkpoints = {"_maps0": _codec.serialize({0: ((64, 17), 96)}, self.directory.name)}
+        self.context.checkpoints = {
+            "_maps0": _codec.serialize({0: ((64, 17), 96)}, self.directory.name)
+        }
         double.map(range(64 + 34))
         self.assertEqual([call["items"] for call in self.batches()], [17, 17])
 
@@ -320,15 +373,24 @@ class MapTest(EngineTest):
 
         self.addCleanup(setattr, _map.ParallelMap, "_flush_partial", cut)
         self.addCleanup(setattr, _map, "BATCH_SECONDS", _map.BATCH_SECONDS)
-        _map.ParallelMap._flush_partial = lambda mapping, waited: (cut(mapping, waited), mapping._pending and cuts.release())
+        _map.ParallelMap._flush_partial = lambda mapping, waited: (
+            cut(mapping, waited),
+            mapping._pending and cuts.release(),
+        )
         _map.BATCH_SECONDS = 0.01
-        self.context.checkpoints = {"_maps0": _codec.serialize({0: ((64, 17), 96)}, self.directory.name)}
+        self.context.checkpoints = {
+            "_maps0": _codec.serialize({0: ((64, 17), 96)}, self.directory.name)
+        }
         self.assertEqual(len(list(double.imap(items()))), 98)
         self.assertEqual([call["items"] for call in self.batches()], [17, 17])
 
     def test_exceptions_are_raised_or_returned(self):
         for number in range(2, 12):
-            self.results[f"R:{number}:1"] = {"winner": 0, "status": "error", "error": {"type": "builtins.KeyError", "message": "x"}}
+            self.results[f"R:{number}:1"] = {
+                "winner": 0,
+                "status": "error",
+                "error": {"type": "builtins.KeyError", "message": "x"},
+            }
         with self.assertRaises(KeyError):
             double.map([1, 2, 3])
         found = double.map([1, 2, 3, 4], chunksize=2, return_exceptions=True)
@@ -368,7 +430,10 @@ class MapTest(EngineTest):
                 while len(self.sent("stream_subscribe")) <= number:
                     time.sleep(0.001)
                 given = [[n, {"type": "inline", "format": "json", "value": n}] for n in range(5)]
-                for method, params in (("stream_items", {"items": given}), ("stream_closed", {"reason": "complete"})):
+                for method, params in (
+                    ("stream_items", {"items": given}),
+                    ("stream_closed", {"reason": "complete"}),
+                ):
                     message = {"method": method, "params": {"subscription_id": number, **params}}
                     self.out.write(json.dumps(message).encode() + b"\n")
                 self.assertEqual(list(results), [0, 2, 4, 6, 8])
@@ -414,7 +479,11 @@ class MapTest(EngineTest):
 
         first = sorted(str(call["arguments"]) for call in self.calls.values())  # it is called again
         self.calls.clear()
-        self.context.checkpoints = {name: value for params in self.sent("checkpoint_update") for name, value in params["set"].items()}
+        self.context.checkpoints = {
+            name: value
+            for params in self.sent("checkpoint_update")
+            for name, value in params["set"].items()
+        }
         self.context.maps = 0
         self.assertEqual(len(list(double.imap(iter(range(9000))))), 9000)
         self.assertEqual(sorted(str(call["arguments"]) for call in self.calls.values()), first)
@@ -429,7 +498,9 @@ class BatchTest(EngineTest):
         os.chdir(self.work.name)
 
     def run_batch(self, items, task=odd, **settings):
-        return _codec.deserialize(_batch.run(self.context, task, items, {"single": True, "first": 100, **settings}))
+        return _codec.deserialize(
+            _batch.run(self.context, task, items, {"single": True, "first": 100, **settings})
+        )
 
     def test_calls_share_no_objects(self):
         found = self.run_batch([Settings()] * 3, shares)
@@ -444,9 +515,14 @@ class BatchTest(EngineTest):
         self.assertEqual((found["results"], list(found["failures"])), ([None, "", ""], [0]))
 
     def test_each_call_is_as_if_it_were_alone(self):
-        found = self.run_batch(["file", "", "raises", "exits", "lock", "suspends", "checkpoint", ""])
+        found = self.run_batch(
+            ["file", "", "raises", "exits", "lock", "suspends", "checkpoint", ""]
+        )
         self.assertEqual(found["results"], [["left"], [], None, None, None, None, None, []])
-        self.assertEqual({position: failure["status"] for position, failure in found["failures"].items()}, {2: "error", 4: "error", 5: "alone", 6: "alone"})
+        self.assertEqual(
+            {position: failure["status"] for position, failure in found["failures"].items()},
+            {2: "error", 4: "error", 5: "alone", 6: "alone"},
+        )
         self.assertEqual(found["failures"][2]["error"]["where"], 'odd("raises"), item 102')
         self.assertIn("cannot leave its process", found["failures"][4]["error"]["message"])
 
@@ -455,20 +531,35 @@ class BatchTest(EngineTest):
         self.assertEqual(self.sent("submit_execution"), [])
 
     def test_a_repaired_item_is_not_called(self):
-        self.assertEqual(self.run_batch(["", "raises"], alone=[1])["failures"], {1: {"status": "alone"}})
+        self.assertEqual(
+            self.run_batch(["", "raises"], alone=[1])["failures"], {1: {"status": "alone"}}
+        )
 
     def test_no_call_begins_after_its_time(self):
         self.assertEqual(len(self.run_batch([""] * 5, seconds=0)["results"]), 1)
 
-    def test_a_call_that_is_over_its_time_ends_the_process_and_keeps_the_results(self):
+    def test_a_timeout_ends_the_process_and_keeps_the_results(self):
         said, exited = {}, threading.Event()
         self.context.end = lambda method, params, linger: said.update(params)
         real, os._exit = os._exit, lambda status: exited.set() or threading.Event().wait()
         self.addCleanup(setattr, os, "_exit", real)
-        threading.Thread(target=lambda: self.run_batch(["", "asleep", ""], timeout=1), daemon=True).start()
+        threading.Thread(
+            target=lambda: self.run_batch(["", "asleep", ""], timeout=1), daemon=True
+        ).start()
         self.assertTrue(exited.wait(10))
         found = _codec.deserialize(said["result"])
-        self.assertEqual((found["results"], found["failures"]), ([[], None], {1: {"status": "timeout", "error": {"message": "odd took longer than its timeout of 1s"}}}))
+        self.assertEqual(
+            (found["results"], found["failures"]),
+            (
+                [[], None],
+                {
+                    1: {
+                        "status": "timeout",
+                        "error": {"message": "odd took longer than its timeout of 1s"},
+                    }
+                },
+            ),
+        )
 
     def test_a_module_that_seeds_the_generator_has_the_same_numbers_in_each_call(self):
         from coflux._runtime import _fork_safety
@@ -485,12 +576,15 @@ class BatchTest(EngineTest):
 
 
 class UnequalLengths(unittest.TestCase):
-    def test_what_is_left_out_is_said(self):
+    def test_ignored_items_cause_a_warning(self):
         @cf.task
         def tag(number, region):
             return f"{number}:{region}"
 
-        for regions, results, warned in (("eu", ["1:e", "2:u"], True), (itertools.repeat("eu"), ["1:eu", "2:eu", "3:eu"], False)):
+        for regions, results, warned in (
+            ("eu", ["1:e", "2:u"], True),
+            (itertools.repeat("eu"), ["1:eu", "2:eu", "3:eu"], False),
+        ):
             with contextlib.redirect_stderr(io.StringIO()) as said:
                 self.assertEqual(tag.map([1, 2, 3], regions), results)
             self.assertEqual("was given 3 and 2 items" in said.getvalue(), warned)

@@ -16,7 +16,7 @@ from coflux._runtime import _missing_paths
 NAMES = ("stat", "lstat", "access", "listdir", "scandir")
 
 
-class LookupsTest(unittest.TestCase):
+class MissingPathsTest(unittest.TestCase):
     def setUp(self):
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
@@ -37,7 +37,9 @@ class LookupsTest(unittest.TestCase):
         with self.assertRaises(FileNotFoundError):
             open("c.csv")
         os.listdir("made")
-        self.assertEqual(_missing_paths.end(), {"data/a.csv": False, "b.csv": False, "c.csv": False})
+        self.assertEqual(
+            _missing_paths.end(), {"data/a.csv": False, "b.csv": False, "c.csv": False}
+        )
         os.path.exists("later")
         self.assertEqual(_missing_paths.end(), {})
 
@@ -52,7 +54,10 @@ class LookupsTest(unittest.TestCase):
         """A folder that a deployment lacks is told from a file that need not be there."""
         with mock.patch.dict(os.environ, COFLUX_DEPLOYED="/srv/code"):
             for path in ("data", "/srv/code/data"):
-                for ask in (lambda path=path: glob.glob(f"{path}/*"), lambda path=path: list(os.walk(path))):
+                for ask in (
+                    lambda path=path: glob.glob(f"{path}/*"),
+                    lambda path=path: list(os.walk(path)),
+                ):
                     _missing_paths.begin()
                     ask()
                     self.assertEqual(_missing_paths.end(), {path: True})
@@ -61,7 +66,12 @@ class LookupsTest(unittest.TestCase):
                 self.assertEqual(_missing_paths.end(), {path: False} if path == "data" else {})
 
     def test_an_empty_working_directory(self):
-        for ask in (os.listdir, lambda: os.scandir().close(), lambda: os.listdir("."), lambda: list(os.walk(os.getcwd()))):
+        for ask in (
+            os.listdir,
+            lambda: os.scandir().close(),
+            lambda: os.listdir("."),
+            lambda: list(os.walk(os.getcwd())),
+        ):
             _missing_paths.begin()
             ask()
             self.assertEqual([*_missing_paths.end()], ["."])

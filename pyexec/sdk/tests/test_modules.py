@@ -33,8 +33,18 @@ class Folder:
 
     def discover(self, *names):
         package = os.path.dirname(os.path.dirname(coflux.__file__))
-        env = dict(os.environ, PYTHONPATH=os.pathsep.join([self.path, package]), PYTHONDONTWRITEBYTECODE="1")
-        run = subprocess.run([sys.executable, "-m", "coflux", "discover", *names], env=env, capture_output=True, text=True, check=True)
+        env = dict(
+            os.environ,
+            PYTHONPATH=os.pathsep.join([self.path, package]),
+            PYTHONDONTWRITEBYTECODE="1",
+        )
+        run = subprocess.run(
+            [sys.executable, "-m", "coflux", "discover", *names],
+            env=env,
+            capture_output=True,
+            text=True,
+            check=True,
+        )
         return json.loads(run.stdout)
 
     def served(self, *names):
@@ -48,22 +58,43 @@ STEPS = "@task()\ndef clean(x): return x + 1\n"
 
 class DiscoverTest(unittest.TestCase):
     def test_a_module_serves_what_it_imports(self):
-        for way in ("from steps import clean", "import steps", "from steps import clean as other", "import between"):
-            folder = Folder(self, steps=STEPS, between="import steps\n", flows=f"{way}\n@workflow()\ndef main(): ...\n")
+        for way in (
+            "from steps import clean",
+            "import steps",
+            "from steps import clean as other",
+            "import between",
+        ):
+            folder = Folder(
+                self,
+                steps=STEPS,
+                between="import steps\n",
+                flows=f"{way}\n@workflow()\ndef main(): ...\n",
+            )
             self.assertEqual(folder.served("flows"), ["flows/main", "steps/clean"], way)
 
     def test_a_package_serves_all_its_modules_whatever_the_order(self):
         flow = "from {} import clean\n@workflow()\ndef main(): ...\n"
         for name in ("steps", "a_steps", "_steps"):
-            files = {"shop__in____init__": "", f"shop__in__{name}": STEPS, "shop__in__flows": flow.format("." + name)}
-            self.assertEqual(Folder(self, **files).served("shop"), sorted(["shop.flows/main", f"shop.{name}/clean"]))
+            files = {
+                "shop__in____init__": "",
+                f"shop__in__{name}": STEPS,
+                "shop__in__flows": flow.format("." + name),
+            }
+            self.assertEqual(
+                Folder(self, **files).served("shop"),
+                sorted(["shop.flows/main", f"shop.{name}/clean"]),
+            )
 
     def test_a_package_without_init_files(self):
-        folder = Folder(self, shop__in__flows="@workflow()\ndef main(): ...\n", shop__in__deep__in__steps=STEPS)
+        folder = Folder(
+            self, shop__in__flows="@workflow()\ndef main(): ...\n", shop__in__deep__in__steps=STEPS
+        )
         self.assertEqual(folder.served("shop"), ["shop.deep.steps/clean", "shop.flows/main"])
 
     def test_targets_under_other_names_and_decorators(self):
-        folder = Folder(self, flows="""
+        folder = Folder(
+            self,
+            flows="""
 import functools
 
 def timed(fn):
@@ -90,29 +121,54 @@ def make(name):
     return made
 
 ALL = [make("four"), make("five")]
-""")
-        self.assertEqual(folder.served("flows"), [f"flows/{name}" for name in ("five", "four", "one", "three", "two")])
+""",
+        )
+        self.assertEqual(
+            folder.served("flows"),
+            [f"flows/{name}" for name in ("five", "four", "one", "three", "two")],
+        )
 
     def test_functions_of_other_modules(self):
         """The target belongs to the module whose import makes it."""
-        folder = Folder(self, plain="def clean(x): ...\n", flows="import plain\nclean = task()(plain.clean)\n",
-                        own="def mytask(fn): return task(retries=1)(fn)\n", uses="import own\n@own.mytask\ndef main(): ...\n")
-        self.assertEqual((folder.served("flows"), folder.served("uses")), (["flows/clean"], ["uses/main"]))
+        folder = Folder(
+            self,
+            plain="def clean(x): ...\n",
+            flows="import plain\nclean = task()(plain.clean)\n",
+            own="def mytask(fn): return task(retries=1)(fn)\n",
+            uses="import own\n@own.mytask\ndef main(): ...\n",
+        )
+        self.assertEqual(
+            (folder.served("flows"), folder.served("uses")), (["flows/clean"], ["uses/main"])
+        )
 
     def test_concurrency(self):
         folder = Folder(
             self,
             flows='@task(concurrency={"db": 3, "{b}:{a}": 1})\ndef a(a, b="x"): ...\n@workflow(concurrency={"db": 2})\ndef b(): ...\n@task()\ndef c(): ...',
         )
-        each = {"name": "{b}:{a}", "limit": 1, "params": [{"index": 1, "default": '"x"'}, {"index": 0, "default": ""}]}
+        each = {
+            "name": "{b}:{a}",
+            "limit": 1,
+            "params": [{"index": 1, "default": '"x"'}, {"index": 0, "default": ""}],
+        }
         self.assertEqual(
             [target.get("concurrency") for target in folder.discover("flows")["targets"]],
-            [[{"name": "db", "limit": 3, "params": []}, each], [{"name": "db", "limit": 2, "params": []}], None],
+            [
+                [{"name": "db", "limit": 3, "params": []}, each],
+                [{"name": "db", "limit": 2, "params": []}],
+                None,
+            ],
         )
 
     def test_needs(self):
-        folder = Folder(self, flows='@task(needs={"gpu": 0.5, "memory": "1G"})\ndef a(): ...\n@workflow()\ndef b(): ...')
-        self.assertEqual([target.get("needs") for target in folder.discover("flows")["targets"]], [{"gpu": 0.5, "memory": 1 << 30}, None])
+        folder = Folder(
+            self,
+            flows='@task(needs={"gpu": 0.5, "memory": "1G"})\ndef a(): ...\n@workflow()\ndef b(): ...',
+        )
+        self.assertEqual(
+            [target.get("needs") for target in folder.discover("flows")["targets"]],
+            [{"gpu": 0.5, "memory": 1 << 30}, None],
+        )
 
     def test_secrets(self):
         folder = Folder(
@@ -122,9 +178,14 @@ ALL = [make("four"), make("five")]
             other='{}["DB_URL"]',
         )
         manifest = folder.discover("flows", "early", "other")
-        self.assertEqual([target.get("secrets") for target in manifest["targets"]], [["DB_URL", "API_KEY"], ["DB_URL"], None])
+        self.assertEqual(
+            [target.get("secrets") for target in manifest["targets"]],
+            [["DB_URL", "API_KEY"], ["DB_URL"], None],
+        )
         early, other = [error["message"] for error in manifest["errors"]]
-        self.assertIn("name it in @task(secrets=('DB_URL',)) and read it inside of the function", early)
+        self.assertIn(
+            "name it in @task(secrets=('DB_URL',)) and read it inside of the function", early
+        )
         self.assertEqual(other, "'DB_URL'")
         for name in ("a b", "1A", "COFLUX_TOKEN", "DB-URL"):
             with self.assertRaisesRegex(ValueError, "cannot be the name of a secret"):
@@ -135,7 +196,9 @@ ALL = [make("four"), make("five")]
         self.assertEqual(folder.served("flows"), ["flows/one", "flows/two"])
 
     def test_what_is_refused_takes_nothing_else_down(self):
-        folder = Folder(self, flows="""
+        folder = Folder(
+            self,
+            flows="""
 import functools
 
 @task()
@@ -159,31 +222,66 @@ def both(): ...
 nameless = task()(lambda: 1)
 partial = task(functools.partial(good.fn, 1))
 named = task(name="named")(functools.partial(good.fn, 1))
-""")
+""",
+        )
         manifest = folder.discover("flows")
         self.assertEqual([target["name"] for target in manifest["targets"]], ["good", "named"])
-        self.assertEqual([tuple(parameter.values())[:3] for parameter in manifest["targets"][0]["parameters"]], [
-            ("path", None, None), ("tables", "list[str]", "[]"), ("sep", None, '","'), ("more", "dict", "{}"),
-        ])
-        refused = {text.split("/", 1)[1].split(" ")[0].split("(")[0]: text for text in manifest["refused"]}
-        self.assertEqual({name: text.split(": ", 1)[1].split(".")[0].split(",")[0] for name, text in refused.items()}, {
-            "<lambda>": "it has no name", "partial": "it has no name", "Made": "it is a class", "both": "it is a task already",
-            "fit": "it is a method", "load": "it is a class method",
-        })
-        self.assertRegex(refused["fit"], r"^the task flows/fit \(.*flows.py, line 9\) cannot run .* Write a function outside")
+        self.assertEqual(
+            [tuple(parameter.values())[:3] for parameter in manifest["targets"][0]["parameters"]],
+            [
+                ("path", None, None),
+                ("tables", "list[str]", "[]"),
+                ("sep", None, '","'),
+                ("more", "dict", "{}"),
+            ],
+        )
+        refused = {
+            text.split("/", 1)[1].split(" ")[0].split("(")[0]: text for text in manifest["refused"]
+        }
+        self.assertEqual(
+            {
+                name: text.split(": ", 1)[1].split(".")[0].split(",")[0]
+                for name, text in refused.items()
+            },
+            {
+                "<lambda>": "it has no name",
+                "partial": "it has no name",
+                "Made": "it is a class",
+                "both": "it is a task already",
+                "fit": "it is a method",
+                "load": "it is a class method",
+            },
+        )
+        self.assertRegex(
+            refused["fit"],
+            r"^the task flows/fit \(.*flows.py, line 9\) cannot run .* Write a function outside",
+        )
 
     def test_functions_without_a_decorator(self):
-        folder = Folder(self, jobs__in__deco="import os\ndef main(): ...\ndef _own(): ...\n@task\ndef clean(): ...\n")
+        folder = Folder(
+            self,
+            jobs__in__deco="import os\ndef main(): ...\ndef _own(): ...\n@task\ndef clean(): ...\n",
+        )
         self.assertEqual(folder.discover("jobs")["plain"], ["jobs.deco/main"])
 
     def test_the_name_of_a_file(self):
         folder = Folder(self, flows="")
-        self.assertTrue(folder.discover("flows.py")["errors"][0]["message"].endswith(": leave out .py, as in an import statement: flows"))
+        self.assertTrue(
+            folder.discover("flows.py")["errors"][0]["message"].endswith(
+                ": leave out .py, as in an import statement: flows"
+            )
+        )
 
     def test_annotations_as_people_write_them(self):
-        folder = Folder(self, flows="import pathlib, typing\n@task\ndef a(x: pathlib.Path, y: list[pathlib.Path], z: typing.Literal['a.b']): ...\n")
+        folder = Folder(
+            self,
+            flows="import pathlib, typing\n@task\ndef a(x: pathlib.Path, y: list[pathlib.Path], z: typing.Literal['a.b']): ...\n",
+        )
         parameters = folder.discover("flows")["targets"][0]["parameters"]
-        plain = [parameter["annotation"].removeprefix("typing.").replace("pathlib.", "") for parameter in parameters]
+        plain = [
+            parameter["annotation"].removeprefix("typing.").replace("pathlib.", "")
+            for parameter in parameters
+        ]
         self.assertEqual(plain, ["Path", "list[Path]", "Literal['a.b']"])
 
     def test_a_module_that_fails_serves_nothing(self):
@@ -224,7 +322,16 @@ class Model:
 
 class OutsideTest(unittest.TestCase):
     def test_methods(self):
-        self.assertEqual([Model().fit(2), Model.fit(Model(), 2), Model().above(1), Model.below(1), Model().below(1)], [4, 4, 1, 1, 1])
+        self.assertEqual(
+            [
+                Model().fit(2),
+                Model.fit(Model(), 2),
+                Model().above(1),
+                Model.below(1),
+                Model().below(1),
+            ],
+            [4, 4, 1, 1, 1],
+        )
 
     def test_targets_can_be_sent_to_other_processes(self):
         self.assertIs(pickle.loads(pickle.dumps(twice)), twice)
@@ -255,21 +362,31 @@ class OutsideTest(unittest.TestCase):
 class NameTest(EngineTest):
     def test_methods_are_refused(self):
         for call in (lambda: Model().fit(1), lambda: Model().fit.submit(1)):
-            with self.assertRaisesRegex(TypeError, r"test_modules/fit \(.*\).*: it is a method, .* Write a function"):
+            with self.assertRaisesRegex(
+                TypeError, r"test_modules/fit \(.*\).*: it is a method, .* Write a function"
+            ):
                 call()
         Model().above.submit(1)
         Model.below.submit(1)
-        self.assertEqual([params["target"] for params in self.sent("submit_execution")], ["above", "below"])
+        self.assertEqual(
+            [params["target"] for params in self.sent("submit_execution")], ["above", "below"]
+        )
 
     def test_calls_that_no_name_leads_to_raise(self):
         @cf.task()
         def local():
             return 3
 
-        with self.assertRaisesRegex(TypeError, r"test_modules/local \(.*test_modules.py, line \d+\) .* at the top level"):
+        with self.assertRaisesRegex(
+            TypeError, r"test_modules/local \(.*test_modules.py, line \d+\) .* at the top level"
+        ):
             local.submit()
-        with self.assertRaisesRegex(TypeError, r"another task has taken its name \(.*, line \d+\).*name=\"twice_2\""):
+        with self.assertRaisesRegex(
+            TypeError, r"another task has taken its name \(.*, line \d+\).*name=\"twice_2\""
+        ):
             first()
         twice.submit()
         twice.with_retries(1).submit()
-        self.assertEqual([params["target"] for params in self.sent("submit_execution")], ["twice", "twice"])
+        self.assertEqual(
+            [params["target"] for params in self.sent("submit_execution")], ["twice", "twice"]
+        )

@@ -22,7 +22,12 @@ RECEIVED = datetime.datetime(2027, 1, 5, 9, 30, tzinfo=datetime.timezone.utc)
 TEXT = "Content-Type: text/plain\n\nhi"
 
 
-def file(parameters: str = '; filename="a.pdf"', kind: str = "application/pdf", disposition: str = "attachment", more: str = "") -> str:
+def file(
+    parameters: str = '; filename="a.pdf"',
+    kind: str = "application/pdf",
+    disposition: str = "attachment",
+    more: str = "",
+) -> str:
     headers = f"Content-Type: {kind}\nContent-Transfer-Encoding: base64\nContent-Disposition: {disposition}{parameters}\n{more}"
     return f"{headers}\n{base64.encodebytes(PDF).decode()}"
 
@@ -45,30 +50,57 @@ class Parsing(unittest.TestCase):
     def test_each_layout_gives_its_pdf(self) -> None:
         plain = multipart("mixed", TEXT, file())
         logo = file('; filename="logo.png"', "image/png", more="Content-ID: <logo@x>\n")
-        signature = multipart("related", 'Content-Type: text/html\n\n<img src="cid:logo%40x">', logo)
+        signature = multipart(
+            "related", 'Content-Type: text/html\n\n<img src="cid:logo%40x">', logo
+        )
         for layout, text in {
             "plain": plain,
-            "Apple Mail": multipart("alternative", TEXT, multipart("mixed", "Content-Type: text/html\n\n<p>", file(disposition="inline"))),
+            "Apple Mail": multipart(
+                "alternative",
+                TEXT,
+                multipart("mixed", "Content-Type: text/html\n\n<p>", file(disposition="inline")),
+            ),
             "bare PDF": file(),
             "forwarded": multipart("mixed", TEXT, "Content-Type: message/rfc822\n\n" + plain),
             "forwarded in base64": multipart(
-                "mixed", TEXT, "Content-Type: message/rfc822\nContent-Transfer-Encoding: base64\n\n" + base64.encodebytes(wire(plain)).decode()
+                "mixed",
+                TEXT,
+                "Content-Type: message/rfc822\nContent-Transfer-Encoding: base64\n\n"
+                + base64.encodebytes(wire(plain)).decode(),
             ),
-            "S/MIME": multipart("signed", plain, file('; filename="smime.p7s"', "application/pkcs7-signature")),
-            "PGP": multipart("signed", plain, file('; filename="signature.asc"', "application/pgp-signature")),
+            "S/MIME": multipart(
+                "signed", plain, file('; filename="smime.p7s"', "application/pkcs7-signature")
+            ),
+            "PGP": multipart(
+                "signed", plain, file('; filename="signature.asc"', "application/pgp-signature")
+            ),
             "resource fork": multipart("appledouble", file(kind="application/applefile"), file()),
             "logo": multipart("mixed", signature, file()),
-            "forwarded logo": multipart("mixed", "Content-Type: message/rfc822\n\n" + multipart("mixed", signature, file())),
+            "forwarded logo": multipart(
+                "mixed", "Content-Type: message/rfc822\n\n" + multipart("mixed", signature, file())
+            ),
             "sloppy encoding header": file().replace(": base64", ": Base64 "),
         }.items():
             with self.subTest(layout):
                 mail = parse(text)
-                self.assertEqual([(type(each), each.name, each.read_bytes()) for each in mail.attachments], [(File, "a.pdf", PDF)])
-                self.assertEqual([each.name for each in mail.inline_images], ["logo.png"] if "logo" in layout else [])
+                self.assertEqual(
+                    [(type(each), each.name, each.read_bytes()) for each in mail.attachments],
+                    [(File, "a.pdf", PDF)],
+                )
+                self.assertEqual(
+                    [each.name for each in mail.inline_images],
+                    ["logo.png"] if "logo" in layout else [],
+                )
                 self.assertEqual(mail.eml and mail.eml.read_bytes(), wire(text))
 
     def test_a_photo_that_the_html_does_not_display_is_an_attachment(self) -> None:
-        mail = parse(multipart("mixed", TEXT, file('; filename="receipt.jpg"', "image/jpeg", "inline", "Content-ID: <1@x>\n")))
+        mail = parse(
+            multipart(
+                "mixed",
+                TEXT,
+                file('; filename="receipt.jpg"', "image/jpeg", "inline", "Content-ID: <1@x>\n"),
+            )
+        )
         self.assertEqual([each.name for each in mail.attachments], ["receipt.jpg"])
 
     def test_file_names(self) -> None:
@@ -94,14 +126,33 @@ class Parsing(unittest.TestCase):
 
     def test_headers_and_bodies(self) -> None:
         headers = "From: =?utf-8?q?J=C3=BCrgen?= <j@example.com>\nTo: a@example.com, B <b@example.com>\nSubject: Größe\n =?utf-8?q?=E2=82=AC?=\n"
-        body = multipart("alternative", "Content-Type: text/plain; charset=iso-8859-1\n\n\udce4\nb", "Content-Type: text/html; charset=unknown\n\n<p>")
+        body = multipart(
+            "alternative",
+            "Content-Type: text/plain; charset=iso-8859-1\n\n\udce4\nb",
+            "Content-Type: text/html; charset=unknown\n\n<p>",
+        )
         mail = parse(f"{headers}Date: Mon, 4 Jan 2027 08:00:00 +0100\nMessage-ID: <1@x>\n{body}")
-        self.assertEqual((mail.sender, mail.sender_name, mail.to), ("j@example.com", "Jürgen", ["a@example.com", "b@example.com"]))
-        self.assertEqual((mail.subject, mail.date.isoformat(), mail.message_id), ("Größe €", "2027-01-04T08:00:00+01:00", "<1@x>"))
+        self.assertEqual(
+            (mail.sender, mail.sender_name, mail.to),
+            ("j@example.com", "Jürgen", ["a@example.com", "b@example.com"]),
+        )
+        self.assertEqual(
+            (mail.subject, mail.date.isoformat(), mail.message_id),
+            ("Größe €", "2027-01-04T08:00:00+01:00", "<1@x>"),
+        )
         self.assertEqual((mail.text, mail.html, mail.attachments), ("ä\nb", "<p>", []))
 
     def test_malformed_headers_do_not_cost_the_attachment(self) -> None:
-        for header in ('From: "', "From: a@", "To: :;@[", "Message-ID: <", "Message-ID: <[", "Date: never", "Date: 1 Jan 99999 0:0", "Subject: =?utf-7?q?+2AA-?="):
+        for header in (
+            'From: "',
+            "From: a@",
+            "To: :;@[",
+            "Message-ID: <",
+            "Message-ID: <[",
+            "Date: never",
+            "Date: 1 Jan 99999 0:0",
+            "Subject: =?utf-7?q?+2AA-?=",
+        ):
             with self.subTest(header):
                 mail = parse(f"{header}\n{file()}")
                 self.assertEqual((len(mail.attachments), mail.date), (1, RECEIVED))
@@ -119,9 +170,16 @@ class Parsing(unittest.TestCase):
             (multipart("mixed", *[file()] * 4), "more than 3 attachments"),
             (multipart("mixed", *[TEXT] * 10), "more than 9 parts"),
         ]:
-            with self.subTest(sentence), mock.patch.multiple(_mime, MAX_FILES=3, MAX_PARTS=9), self.assertRaisesRegex(ValueError, sentence):
+            with (
+                self.subTest(sentence),
+                mock.patch.multiple(_mime, MAX_FILES=3, MAX_PARTS=9),
+                self.assertRaisesRegex(ValueError, sentence),
+            ):
                 parse(text)
-        with mock.patch.object(_mime, "MAX_SECONDS", -1), self.assertRaisesRegex(ValueError, "too long to parse"):
+        with (
+            mock.patch.object(_mime, "MAX_SECONDS", -1),
+            self.assertRaisesRegex(ValueError, "too long to parse"),
+        ):
             parse(TEXT)
 
     def test_files_are_removed_with_the_mail(self) -> None:
@@ -140,7 +198,9 @@ class Server:
         self.damaged: set[int] = set()
 
     def add(self, subject: str, day: int = 1, body: str = TEXT, message_id: bool = True) -> None:
-        headers = f"Subject: {subject}\nDate: {day} Jan 2020 10:00 +0000\n" + (f"Message-ID: <{subject}@x>\n" if message_id else "")
+        headers = f"Subject: {subject}\nDate: {day} Jan 2020 10:00 +0000\n" + (
+            f"Message-ID: <{subject}@x>\n" if message_id else ""
+        )
         self.mails[self.next_uid] = wire(headers + body)
         self.next_uid += 1
 
@@ -159,7 +219,11 @@ class Server:
         uids = sorted(self.mails)
         if command == "SEARCH":
             end, first = re.match(r"(?:1:(\d+) )?UID (\d+)?", which).groups()  # type: ignore[union-attr]
-            found = [uid for uid in uids[: int(end or len(uids))] if uid == uids[-1] or first and uid >= int(first)]
+            found = [
+                uid
+                for uid in uids[: int(end or len(uids))]
+                if uid == uids[-1] or first and uid >= int(first)
+            ]
             return "OK", [" ".join(map(str, found)).encode()]
         data: list[Any] = [b"1 (FLAGS (\\Seen))"]
         for uid in map(int, which.split(",")):
@@ -167,7 +231,10 @@ class Server:
                 return "NO", [b"read error"]
             raw = self.mails[uid]
             literal = raw.partition(b"Content-Type")[0] if "HEADER" in items else raw
-            data += [(b"1 (RFC822.SIZE %d BODY[] {%d}" % (len(raw), len(literal)), literal), b' UID %d INTERNALDATE " 5-Jan-2027 09:30:00 +0000")' % uid]
+            data += [
+                (b"1 (RFC822.SIZE %d BODY[] {%d}" % (len(raw), len(literal)), literal),
+                b' UID %d INTERNALDATE " 5-Jan-2027 09:30:00 +0000")' % uid,
+            ]
         return "OK", data
 
 
@@ -176,7 +243,9 @@ class Polling(unittest.TestCase):
         self.server = Server()
         self.state: dict[str, Any] = {}
         self.warning = mock.Mock()
-        self.patch(_connect=lambda account: contextlib.nullcontext(self.server), log_warning=self.warning)
+        self.patch(
+            _connect=lambda account: contextlib.nullcontext(self.server), log_warning=self.warning
+        )
 
     def patch(self, **values: Any) -> None:
         patcher = mock.patch.multiple(_imap, **values)
@@ -184,7 +253,9 @@ class Polling(unittest.TestCase):
         self.addCleanup(patcher.stop)
 
     def poll(self, **options: Any) -> list[str]:
-        found = new_mail("localhost", "invoices", password_secret="MAIL_PASSWORD", **options)(self.state)
+        found = new_mail("localhost", "invoices", password_secret="MAIL_PASSWORD", **options)(
+            self.state
+        )
         return [each.reason if isinstance(each, Skipped) else each.subject for each in found]
 
     def test_new_uids_neither_lose_nor_repeat_mails(self) -> None:
@@ -197,7 +268,9 @@ class Polling(unittest.TestCase):
             self.server.add("scan", body=file().replace("a.pdf", "b.pdf"), message_id=False)
             self.server.add("new")
             self.server.renumber()
-            self.assertEqual([self.poll(existing=existing), self.poll(existing=existing)], [["new", "scan"], []])
+            self.assertEqual(
+                [self.poll(existing=existing), self.poll(existing=existing)], [["new", "scan"], []]
+            )
 
     def test_a_mail_that_is_moved_back_gets_another_run(self) -> None:
         self.server.add("a")
@@ -236,7 +309,10 @@ class Polling(unittest.TestCase):
 
     def test_a_full_disk_fails_the_poll_and_not_the_mail(self) -> None:
         self.server.add("a")
-        with mock.patch.object(_mime, "_write", side_effect=OSError("no space")), self.assertRaisesRegex(RuntimeError, "no space"):
+        with (
+            mock.patch.object(_mime, "_write", side_effect=OSError("no space")),
+            self.assertRaisesRegex(RuntimeError, "no space"),
+        ):
             self.poll()
         self.assertEqual(self.poll(), ["a"])
 
@@ -246,7 +322,9 @@ class Polling(unittest.TestCase):
             for subject in "abcde":
                 self.server.add(subject)
             with self.subTest(limit), mock.patch.multiple(_imap, **limit):
-                self.assertEqual([self.poll() for _ in range(4)], [["a", "b"], ["c", "d"], ["e"], []])
+                self.assertEqual(
+                    [self.poll() for _ in range(4)], [["a", "b"], ["c", "d"], ["e"], []]
+                )
 
     def test_it_continues_after_a_hand_written_trigger(self) -> None:
         self.server.add("a")
@@ -257,7 +335,9 @@ class Polling(unittest.TestCase):
     def test_random_histories(self) -> None:
         """Each mail gets one run under crashes, errors, deletions and slow migrations."""
         self.patch(MAX_FILES=3, SEARCH_PAGE=4, _FETCH_PAGE=3)
-        parser = mock.patch.object(_mime, "parse", lambda raw, received: Mail(subject=raw.split()[1].decode()))
+        parser = mock.patch.object(
+            _mime, "parse", lambda raw, received: Mail(subject=raw.split()[1].decode())
+        )
         for seed in range(20):
             with self.subTest(seed=seed), parser:
                 self.check_history(random.Random(seed))
@@ -277,11 +357,17 @@ class Polling(unittest.TestCase):
                 server.mails = {}
                 server.renumber()
             elif action < 0.7:
-                server.mails = {uid: raw for uid, raw in server.mails.items() if raw.split()[1].decode() not in found[-2:]}
+                server.mails = {
+                    uid: raw
+                    for uid, raw in server.mails.items()
+                    if raw.split()[1].decode() not in found[-2:]
+                }
             for _ in range(min(len(migrating), 2)):
                 server.mails[server.next_uid] = migrating.pop(rng.randrange(len(migrating)))
                 server.next_uid += 1
-            server.damaged = set(server.mails) if step % 3 == 0 and not self.state.get("failed") else set()
+            server.damaged = (
+                set(server.mails) if step % 3 == 0 and not self.state.get("failed") else set()
+            )
             before = copy.deepcopy(self.state)
             result = self.poll()
             if rng.random() < 0.1 and step < 40:  # the node dies before the poll is committed
@@ -295,13 +381,24 @@ class Declaring(unittest.TestCase):
     def test_options_reach_the_node(self) -> None:
         def book(mail: Mail) -> None: ...
 
-        source = new_mail("localhost", "invoices", password_secret="MAIL_PASSWORD", name="inbox", expect="0 8 * * *")
+        source = new_mail(
+            "localhost",
+            "invoices",
+            password_secret="MAIL_PASSWORD",
+            name="inbox",
+            expect="0 8 * * *",
+        )
         declared = workflow(on=source)(book).definition["trigger"]
         self.assertEqual((declared["name"], declared["expect"]), ("inbox", "0 8 * * *"))
-        self.assertEqual((declared["what"], declared["secrets"]), (["new_mail(invoices, INBOX)"], ["MAIL_PASSWORD"]))
+        self.assertEqual(
+            (declared["what"], declared["secrets"]),
+            (["new_mail(invoices, INBOX)"], ["MAIL_PASSWORD"]),
+        )
 
     def test_folder_names(self) -> None:
-        self.assertEqual(_imap.encode_folder("Entwu\u0308rfe/R&D/日本語"), "Entw&APw-rfe/R&-D/&ZeVnLIqe-")
+        self.assertEqual(
+            _imap.encode_folder("Entwu\u0308rfe/R&D/日本語"), "Entw&APw-rfe/R&-D/&ZeVnLIqe-"
+        )
 
     def test_mistakes_get_a_sentence(self) -> None:
         for host, options, sentence in [

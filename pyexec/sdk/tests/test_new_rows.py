@@ -61,14 +61,20 @@ class Finding(Case):
 
     def test_a_row_is_a_dict_with_any_row_factory(self) -> None:
         self.insert(1)
-        for factory in (None, sqlite3.Row, lambda cursor, row: dict(zip([column[0] for column in cursor.description], row))):
+        for factory in (
+            None,
+            sqlite3.Row,
+            lambda cursor, row: dict(zip([column[0] for column in cursor.description], row)),
+        ):
 
             def connect(factory: Any = factory) -> sqlite3.Connection:
                 db = self.connect()
                 db.row_factory = factory
                 return db
 
-            self.assertEqual(new_rows(connect, "orders")({}), [{"id": 1, "item": "tea", "created_at": None}])
+            self.assertEqual(
+                new_rows(connect, "orders")({}), [{"id": 1, "item": "tea", "created_at": None}]
+            )
 
     def test_existing_rows_can_be_left_out_but_not_open_transactions(self) -> None:
         self.patch(MIN_WINDOW=3, BAND_ROWS=5)
@@ -161,7 +167,9 @@ class Finding(Case):
         self.poll()
         self.insert(2)
         with mock.patch.object(_database, "log_warning") as warning:
-            self.assertEqual(self.poll("select id, 'from x' as note\nfrom ORDERS -- all of them;"), [2])
+            self.assertEqual(
+                self.poll("select id, 'from x' as note\nfrom ORDERS -- all of them;"), [2]
+            )
         warning.assert_called_once()
         for source, options in (("returns", {}), ("orders", {"key": "item"})):
             with self.assertRaisesRegex(ValueError, "was reading orders by id.*triggers forget"):
@@ -181,7 +189,9 @@ class Finding(Case):
         for seed in range(18):
             with self.subTest(seed=seed):
                 self.reset()
-                self.check_history(random.Random(seed), longest=100 if seed % 2 else 500, by_time=seed % 3 == 0)
+                self.check_history(
+                    random.Random(seed), longest=100 if seed % 2 else 500, by_time=seed % 3 == 0
+                )
 
     def check_history(self, rng: random.Random, longest: int, by_time: bool) -> None:
         options: Any = {"lookback": 100, "max_per_poll": rng.choice([3, 10, 100])}
@@ -212,7 +222,9 @@ class Finding(Case):
         missed = set(committed) - set(ids)
         self.assertEqual(len(ids), len(set(ids)))
         self.assertLessEqual(missed, slow)
-        self.assertEqual(sum(int(each.split()[0]) for each in found if isinstance(each, str)), len(missed))
+        self.assertEqual(
+            sum(int(each.split()[0]) for each in found if isinstance(each, str)), len(missed)
+        )
 
 
 class Drivers(Case):
@@ -230,13 +242,20 @@ class Drivers(Case):
                 __module__ = "driver.cursors"
 
                 def execute(self, sql: str, values: Any = None, translate: Any = translate) -> Any:
-                    return super().execute(sql) if values is None else super().execute(*translate(sql, values))
+                    return (
+                        super().execute(sql)
+                        if values is None
+                        else super().execute(*translate(sql, values))
+                    )
 
             def connect(factory: Any = Cursor) -> Any:
                 db = self.connect()
                 return types.SimpleNamespace(cursor=lambda: db.cursor(factory), close=db.close)
 
-            with self.subTest(style), mock.patch.dict(sys.modules, driver=types.SimpleNamespace(paramstyle=style)):
+            with (
+                self.subTest(style),
+                mock.patch.dict(sys.modules, driver=types.SimpleNamespace(paramstyle=style)),
+            ):
                 found = new_rows(connect, "select id from orders where item = '100%'")({})
                 self.assertEqual(found, [{"id": 1}, {"id": 2}])
 
@@ -247,7 +266,11 @@ class Drivers(Case):
         self.db.execute("create table events (at spaced)")
         self.db.execute("insert into events select created_at from orders")
         with self.assertRaisesRegex(ValueError, "cannot be selected by that value"):
-            new_rows(lambda: sqlite3.connect(self.uri, uri=True, detect_types=sqlite3.PARSE_DECLTYPES), "events", order_by="at")({})
+            new_rows(
+                lambda: sqlite3.connect(self.uri, uri=True, detect_types=sqlite3.PARSE_DECLTYPES),
+                "events",
+                order_by="at",
+            )({})
 
     def test_mistakes_get_a_sentence(self) -> None:
         self.patch(MAX_WINDOW=1)
@@ -262,15 +285,32 @@ class Drivers(Case):
                 (lambda: self.poll(order_by="created_at"), 'tell them apart, such as key="id"'),
                 (lambda: self.poll(order_by="created_at", key="id"), "too many to track"),
             ]:
-                with self.subTest(sentence), self.assertRaisesRegex((TypeError, ValueError), sentence):
+                with (
+                    self.subTest(sentence),
+                    self.assertRaisesRegex((TypeError, ValueError), sentence),
+                ):
                     mistake()
         self.assertEqual(self.state, {})
 
     def test_declaration(self) -> None:
         def confirm(rows: Any) -> None: ...
 
-        source = new_rows(self.connect, "select * from shop.orders o", batch=5, secrets="DB_URL", name="orders", expect="0 8 * * *")
+        source = new_rows(
+            self.connect,
+            "select * from shop.orders o",
+            batch=5,
+            secrets="DB_URL",
+            name="orders",
+            expect="0 8 * * *",
+        )
         declared = workflow(on=source)(confirm)
-        expected = {"kind": "function", "what": ["new_rows(shop.orders)"], "every": 60_000, "timeout": 300_000, "batch": 5, "secrets": ["DB_URL"]}
+        expected = {
+            "kind": "function",
+            "what": ["new_rows(shop.orders)"],
+            "every": 60_000,
+            "timeout": 300_000,
+            "batch": 5,
+            "secrets": ["DB_URL"],
+        }
         expected.update(name="orders", expect="0 8 * * *")
         self.assertLessEqual(expected.items(), declared.definition["trigger"].items())

@@ -19,7 +19,12 @@ class OptionsTest(unittest.TestCase):
             with self.subTest(given):
                 self.assertEqual(cf.task(reuse_process=given)(lambda: None).reuse, calls)
         for wrong in ("reuse", -1, 2.5, 10_000_000):
-            with self.subTest(wrong), self.assertRaisesRegex(ValueError, "^reuse_process cannot be .*Write True, or how many calls"):
+            with (
+                self.subTest(wrong),
+                self.assertRaisesRegex(
+                    ValueError, "^reuse_process cannot be .*Write True, or how many calls"
+                ),
+            ):
                 cf.task(reuse_process=wrong)
 
     def test_wire(self):
@@ -32,23 +37,44 @@ class OptionsTest(unittest.TestCase):
             ({"cache": True}, {"cache": {"params": True}}),
             ({"cache": 1.5}, {"cache": {"params": True, "max_age_ms": 1500}}),
             ({"cache": minute}, {"cache": {"params": True, "max_age_ms": 60000}}),
-            ({"cache": 0}, {}), ({"cache": datetime.timedelta(0)}, {}), ({"cache": False}, {}),
-            ({"cache": cf.Cache(0, params="c,a", namespace="n", version="v")},
-             {"cache": {"params": [2, 0], "max_age_ms": 0, "namespace": "n", "version": "v"}}),
+            ({"cache": 0}, {}),
+            ({"cache": datetime.timedelta(0)}, {}),
+            ({"cache": False}, {}),
+            (
+                {"cache": cf.Cache(0, params="c,a", namespace="n", version="v")},
+                {"cache": {"params": [2, 0], "max_age_ms": 0, "namespace": "n", "version": "v"}},
+            ),
             ({"cache": cf.Cache(namespace="", params=[])}, {"cache": {"params": []}}),
             ({"retries": 3}, {"retries": {"limit": 3}}),
             ({"retries": True}, {"retries": {"backoff_min_ms": 1000, "backoff_max_ms": 60000}}),
-            ({"retries": cf.Retries(2, backoff=(0, minute))}, {"retries": {"limit": 2, "backoff_max_ms": 60000}}),
-            ({"retries": cf.Retries(0)}, {}), ({"retries": 0}, {}), ({"retries": False}, {}),
-            ({"defer": True}, {"defer": {"params": True}}), ({"defer": False}, {}),
+            (
+                {"retries": cf.Retries(2, backoff=(0, minute))},
+                {"retries": {"limit": 2, "backoff_max_ms": 60000}},
+            ),
+            ({"retries": cf.Retries(0)}, {}),
+            ({"retries": 0}, {}),
+            ({"retries": False}, {}),
+            ({"defer": True}, {"defer": {"params": True}}),
+            ({"defer": False}, {}),
             ({"defer": cf.Defer(params="b")}, {"defer": {"params": [1]}}),
-            ({"memo": True}, {"memo": True}), ({"memo": False}, {"memo": False}), ({"memo": "b"}, {"memo": [1]}),
-            ({"requires": {"gpu": True, "os": "linux", "zone": ["a", "b"], "x": []}},
-             {"requires": {"gpu": ["true"], "os": ["linux"], "zone": ["a", "b"], "x": []}}),
-            ({"requires": {}}, {}), ({"restart": False}, {"restart": False}), ({"restart": True}, {}),
-            ({"streams": cf.Streams(buffer=None)}, {"streams": {"buffer": None}}), ({"streams": None}, {}),
-            ({"streams": cf.Streams(buffer=5, timeout=minute)}, {"streams": {"buffer": 5, "timeout_ms": 60000}}),
-            ({"delay": 0.0019, "timeout": minute}, {"delay": 1, "timeout": 60000}), ({"lease": minute}, {"lease": 60000}),
+            ({"memo": True}, {"memo": True}),
+            ({"memo": False}, {"memo": False}),
+            ({"memo": "b"}, {"memo": [1]}),
+            (
+                {"requires": {"gpu": True, "os": "linux", "zone": ["a", "b"], "x": []}},
+                {"requires": {"gpu": ["true"], "os": ["linux"], "zone": ["a", "b"], "x": []}},
+            ),
+            ({"requires": {}}, {}),
+            ({"restart": False}, {"restart": False}),
+            ({"restart": True}, {}),
+            ({"streams": cf.Streams(buffer=None)}, {"streams": {"buffer": None}}),
+            ({"streams": None}, {}),
+            (
+                {"streams": cf.Streams(buffer=5, timeout=minute)},
+                {"streams": {"buffer": 5, "timeout_ms": 60000}},
+            ),
+            ({"delay": 0.0019, "timeout": minute}, {"delay": 1, "timeout": 60000}),
+            ({"lease": minute}, {"lease": 60000}),
         ]:
             with self.subTest(options=options):
                 self.assertEqual(wire(**options), want)
@@ -62,11 +88,17 @@ class OptionsTest(unittest.TestCase):
         seen = set()
         for decorator in (cf.task, cf.workflow):
             for name, parameter in inspect.signature(decorator).parameters.items():
-                if parameter.annotation == "bool" and parameter.default is False and name != "strict":
+                if (
+                    parameter.annotation == "bool"
+                    and parameter.default is False
+                    and name != "strict"
+                ):
                     # The execution reports it.
                     seen.add(name)
                     with self.subTest(decorator=decorator.__name__, option=name):
-                        self.assertEqual(decorator(**{name: True})(target).options.wire(), {name: True})
+                        self.assertEqual(
+                            decorator(**{name: True})(target).options.wire(), {name: True}
+                        )
                         self.assertEqual(decorator(**{name: False})(target).options.wire(), {})
         self.assertLessEqual({"recurrent", "durable"}, seen)
         with self.assertRaises(TypeError):
@@ -78,12 +110,30 @@ class OptionsTest(unittest.TestCase):
 
         def described(time):
             made = cf.workflow(
-                cache=time, delay=time, timeout=time, lease=time, linger=time, limits={"cpu": time}, retries=cf.Retries(1, backoff=(time, time)),
-                streams=cf.Streams(timeout=time), every=time, catch_up=time, jitter=time, late_after=time, deadline=time,
-            )(target)  # fmt: skip
+                cache=time,
+                delay=time,
+                timeout=time,
+                lease=time,
+                linger=time,
+                limits={"cpu": time},
+                retries=cf.Retries(1, backoff=(time, time)),
+                streams=cf.Streams(timeout=time),
+                every=time,
+                catch_up=time,
+                jitter=time,
+                late_after=time,
+                deadline=time,
+            )(target)
             return made.options.wire(), made.linger, made.limits, made.schedule, made.watch
 
-        for time in ("90m", "1h30m", "1.5h", "5399s1000ms", "0.0625d", datetime.timedelta(minutes=90)):
+        for time in (
+            "90m",
+            "1h30m",
+            "1.5h",
+            "5399s1000ms",
+            "0.0625d",
+            datetime.timedelta(minutes=90),
+        ):
             with self.subTest(time=time):
                 self.assertEqual(described(time), described(5400))
 
@@ -95,15 +145,27 @@ class OptionsTest(unittest.TestCase):
             ({"timeout": "60"}, ValueError, "timeout must be a time such as '30s', .* not '60'"),
             ({"timeout": "1h "}, ValueError, "timeout must be a time such as"),
             ({"timeout": "999999999999d"}, ValueError, "timeout is too long"),
-            ({"delay": [1]}, TypeError, "delay must be a number of seconds, a string such as '15m' or a timedelta"),
+            (
+                {"delay": [1]},
+                TypeError,
+                "delay must be a number of seconds, a string such as '15m' or a timedelta",
+            ),
             ({"timeout": -1}, ValueError, "timeout must be a time from 0, not -1"),
             ({"retries": "x"}, TypeError, "retries must be a number"),
             ({"defer": 5}, TypeError, "defer must be a bool or Defer"),
             ({"requires": {"a": [1]}}, TypeError, "requires must map names"),
-            ({"requires": "gpu"}, TypeError, "requires must be a dict such as {\"gpu\": True}, not 'gpu'"),
+            (
+                {"requires": "gpu"},
+                TypeError,
+                "requires must be a dict such as {\"gpu\": True}, not 'gpu'",
+            ),
             ({"streams": 5}, TypeError, "streams must be Streams, not 5"),
             ({"colour": 1}, TypeError, "unexpected keyword argument 'colour'$"),
-            ({"retry": 2}, TypeError, "unexpected keyword argument 'retry': did you mean retries\\?$"),
+            (
+                {"retry": 2},
+                TypeError,
+                "unexpected keyword argument 'retry': did you mean retries\\?$",
+            ),
             ({"rates": {}}, TypeError, "did you mean rate\\?$"),
         ]:
             with self.subTest(options=options), self.assertRaisesRegex(kind, text):
@@ -118,16 +180,27 @@ class OptionsTest(unittest.TestCase):
             def numbers():
                 yield 1
 
-        for make in (lambda: cf.Streams(buffer=-1), lambda: cf.Streams(buffer=True), lambda: cf.Streams(timeout=0), lambda: cf.Retries(-1), lambda: cf.Retries(backoff=(2, 1)), lambda: cf.Retries(True)):
+        for make in (
+            lambda: cf.Streams(buffer=-1),
+            lambda: cf.Streams(buffer=True),
+            lambda: cf.Streams(timeout=0),
+            lambda: cf.Retries(-1),
+            lambda: cf.Retries(backoff=(2, 1)),
+            lambda: cf.Retries(True),
+        ):
             self.assertRaises(ValueError, make)
 
     def test_when(self):
         for when, want in [
-            (None, [None, None]), (OSError, [True, False]), ((KeyError, OSError), [True, False]),
+            (None, [None, None]),
+            (OSError, [True, False]),
+            ((KeyError, OSError), [True, False]),
             (lambda exc: "x" in str(exc), [True, False]),
         ]:
             retries = cf.Retries(when=when)
-            self.assertEqual([retries.accepts(OSError("x")), retries.accepts(ValueError("y"))], want)
+            self.assertEqual(
+                [retries.accepts(OSError("x")), retries.accepts(ValueError("y"))], want
+            )
         for when in (5, "OSError", (OSError, 5), ()):
             if when != ():
                 with self.assertRaisesRegex(TypeError, "^Invalid 'when' argument: "):
@@ -139,14 +212,30 @@ class OptionsTest(unittest.TestCase):
             return a
 
         changed = target.with_cache(5).with_defer(True).with_memo("a").with_delay(1).with_timeout(2)
-        changed = changed.with_requires({"x": "y"}).with_retries(cf.Retries(7, backoff=(0, 0))).with_streams(cf.Streams())
+        changed = (
+            changed.with_requires({"x": "y"})
+            .with_retries(cf.Retries(7, backoff=(0, 0)))
+            .with_streams(cf.Streams())
+        )
         self.assertRaises(TypeError, target.with_streams, None)
         self.assertEqual(target.options.wire(), {"retries": {"limit": 1}})
-        self.assertEqual(changed.options.wire(), {
-            "cache": {"params": True, "max_age_ms": 5000}, "retries": {"limit": 7}, "defer": {"params": True}, "memo": [0],
-            "requires": {"x": ["y"]}, "delay": 1000, "timeout": 2000, "streams": {"buffer": 0},
-        })
-        self.assertEqual((changed(3), changed.name, changed.module, changed.fn), (3, "target", __name__, target.fn))
+        self.assertEqual(
+            changed.options.wire(),
+            {
+                "cache": {"params": True, "max_age_ms": 5000},
+                "retries": {"limit": 7},
+                "defer": {"params": True},
+                "memo": [0],
+                "requires": {"x": ["y"]},
+                "delay": 1000,
+                "timeout": 2000,
+                "streams": {"buffer": 0},
+            },
+        )
+        self.assertEqual(
+            (changed(3), changed.name, changed.module, changed.fn),
+            (3, "target", __name__, target.fn),
+        )
 
     def test_objects(self):
         cache = cf.Cache(5, params=["a"])
@@ -154,7 +243,11 @@ class OptionsTest(unittest.TestCase):
         self.assertEqual(hash(cache), hash(cf.Cache(5, params=("a",))))
         self.assertNotEqual(cf.Cache(), cf.Defer())
         self.assertEqual(repr(cf.Retries(2)), "Retries(limit=2, backoff=(1, 60), when=None)")
-        for change in (lambda: setattr(cache, "max_age", 6), lambda: delattr(cache, "max_age"), lambda: setattr(cache, "x", 6)):
+        for change in (
+            lambda: setattr(cache, "max_age", 6),
+            lambda: delattr(cache, "max_age"),
+            lambda: setattr(cache, "x", 6),
+        ):
             self.assertRaises(AttributeError, change)
         import copy
 

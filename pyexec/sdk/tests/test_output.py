@@ -20,7 +20,10 @@ class OutputTest(EngineTest):
     def setUp(self):
         super().setUp()
         read, write = os.pipe()
-        self.raw, self.real = os.fdopen(read, "rb"), io.TextIOWrapper(os.fdopen(write, "wb", 0), "utf-8")
+        self.raw, self.real = (
+            os.fdopen(read, "rb"),
+            io.TextIOWrapper(os.fdopen(write, "wb", 0), "utf-8"),
+        )
         self.stream = _output.Output(self.context, 3, self.real, "<stderr>")
 
     def tearDown(self):
@@ -29,14 +32,23 @@ class OutputTest(EngineTest):
         super().tearDown()
 
     def lines(self):
-        return [(line["level"], line["template"], {k: v["value"] for k, v in line.get("values", {}).items()}) for line in self.sent("log")]
+        return [
+            (
+                line["level"],
+                line["template"],
+                {k: v["value"] for k, v in line.get("values", {}).items()},
+            )
+            for line in self.sent("log")
+        ]
 
     def test_logging_keeps_level_and_name(self):
         for number, level in ((10, 0), (20, 2), (30, 4), (40, 5), (50, 5)):
             with self.subTest(number):
                 self.said.clear()
                 handler = logging.StreamHandler(self.stream)
-                handler.emit(logging.LogRecord("shop.prices", number, __file__, 1, "no %s", ("price",), None))
+                handler.emit(
+                    logging.LogRecord("shop.prices", number, __file__, 1, "no %s", ("price",), None)
+                )
                 self.assertEqual(self.lines(), [(level, "no price", {"logger": "shop.prices"})])
 
     def test_logging_keeps_the_format_of_the_user(self):
@@ -44,21 +56,29 @@ class OutputTest(EngineTest):
         handler.setFormatter(logging.Formatter(logging.BASIC_FORMAT))
         handler.emit(logging.LogRecord("shop", 40, __file__, 1, "first\nsecond", (), None))
         self.stream.write("plain\n")
-        self.assertEqual(self.lines(), [(5, "ERROR:shop:first", {}), (5, "second", {}), (3, "plain", {})])
+        self.assertEqual(
+            self.lines(), [(5, "ERROR:shop:first", {}), (5, "second", {}), (3, "plain", {})]
+        )
 
     def test_tracebacks_are_without_frames_of_the_package(self):
         try:
             _options.Retries(-1)
         except ValueError:
-            logging.StreamHandler(self.stream).emit(logging.LogRecord("root", 40, __file__, 1, "failed", (), sys.exc_info()))
+            logging.StreamHandler(self.stream).emit(
+                logging.LogRecord("root", 40, __file__, 1, "failed", (), sys.exc_info())
+            )
             traceback.print_exc(file=self.stream)
         shown = [line for _, line, _ in self.lines()]
-        self.assertEqual([line.split(",")[0] for line in shown if "File" in line], [f'  File "{__file__}"'] * 2)
+        self.assertEqual(
+            [line.split(",")[0] for line in shown if "File" in line], [f'  File "{__file__}"'] * 2
+        )
         self.assertEqual([line for line in shown if "raise" in line], [])
 
     def test_a_record_does_not_continue_a_progress_bar(self):
         self.stream.write("\r 50%")
-        logging.StreamHandler(self.stream).emit(logging.LogRecord("root", 40, __file__, 1, "bad", (), None))
+        logging.StreamHandler(self.stream).emit(
+            logging.LogRecord("root", 40, __file__, 1, "bad", (), None)
+        )
         self.assertEqual(self.lines(), [(3, " 50%", {}), (5, "bad", {})])
 
     def test_progress_replaces_its_line(self):
@@ -93,7 +113,9 @@ class OutputTest(EngineTest):
         self.context.channel.pid += 1
         written = []
         for patch in (
-            mock.patch.object(os, "write", lambda fd, data: written.append(bytes(data)) or len(data)),
+            mock.patch.object(
+                os, "write", lambda fd, data: written.append(bytes(data)) or len(data)
+            ),
             mock.patch.object(_output, "_outputs", [self.stream]),
         ):
             patch.start()
@@ -103,21 +125,38 @@ class OutputTest(EngineTest):
     def test_messages_of_a_forked_process_are_one_write_each(self):
         written = self.forked()
         print("line", 1, "ends here", file=self.stream)
-        logging.StreamHandler(self.stream).emit(logging.LogRecord("shop", 40, __file__, 1, "two\nlines", (), None))
+        logging.StreamHandler(self.stream).emit(
+            logging.LogRecord("shop", 40, __file__, 1, "two\nlines", (), None)
+        )
         _logs.log_info("said {x}", x=1)
         messages = []
         for data in written:
             self.assertTrue(data.endswith(b"\n"))
             lines = [json.loads(line.removeprefix(_output.MARK)) for line in data.splitlines()]
-            messages.append([(line["level"], line["template"], sorted(line.get("values", {}))) for line in lines])
-        self.assertEqual(messages, [[(3, "line 1 ends here", [])], [(5, "two", ["logger"]), (5, "lines", [])], [(2, "said {x}", ["x"])]])
+            messages.append(
+                [
+                    (line["level"], line["template"], sorted(line.get("values", {})))
+                    for line in lines
+                ]
+            )
+        self.assertEqual(
+            messages,
+            [
+                [(3, "line 1 ends here", [])],
+                [(5, "two", ["logger"]), (5, "lines", [])],
+                [(2, "said {x}", ["x"])],
+            ],
+        )
 
     def test_long_lines_of_a_forked_process(self):
         written = self.forked()
         self.stream.write("\x01" * 30000 + "\n")
         lines = written[0].splitlines()
         self.assertLess(max(map(len, lines)), 65536)
-        self.assertEqual("".join(json.loads(line.removeprefix(_output.MARK))["template"] for line in lines), "\x01" * 30000)
+        self.assertEqual(
+            "".join(json.loads(line.removeprefix(_output.MARK))["template"] for line in lines),
+            "\x01" * 30000,
+        )
 
     def test_a_forked_process_may_write_elsewhere(self):
         written = self.forked()
@@ -137,10 +176,15 @@ class OutputTest(EngineTest):
         self.stream.write("all")
         self.stream.flush()
         self.stream.write("\n\n")
-        self.assertEqual([(line["template"], line.get("open")) for line in self.sent("log")], [("all", True), ("", False)])
+        self.assertEqual(
+            [(line["template"], line.get("open")) for line in self.sent("log")],
+            [("all", True), ("", False)],
+        )
 
     def test_it_can_be_used_as_any_stream(self):
-        self.stream.reconfigure(encoding="utf-8", errors="replace", line_buffering=True, write_through=True)
+        self.stream.reconfigure(
+            encoding="utf-8", errors="replace", line_buffering=True, write_through=True
+        )
         self.assertEqual(self.stream.name, sys.__stderr__.name)
         self.assertEqual(self.stream.mode, "w")
 

@@ -20,26 +20,36 @@ class Table:
     def __setstate__(self, state):
         if state["broken"] and tables.__version__ == "2.3":
             raise NotImplementedError("categories")
-        vars(self).update(state, shape=(584, 1)) if tables.__version__ == "1.0" else vars(self).update(state)
+        vars(self).update(state, shape=(584, 1)) if tables.__version__ == "1.0" else vars(
+            self
+        ).update(state)
 
 
 Table.__module__ = "tables"
 tables.Table = Table
 
 
-class VersionsTest(unittest.TestCase):
+class PackageVersionsTest(unittest.TestCase):
     def setUp(self):
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
         self.directory = directory.name
-        for patch in (mock.patch.dict(sys.modules, tables=tables), mock.patch.object(_package_versions, "_SHAPED_PACKAGES", ("tables",))):
+        for patch in (
+            mock.patch.dict(sys.modules, tables=tables),
+            mock.patch.object(_package_versions, "_SHAPED_PACKAGES", ("tables",)),
+        ):
             patch.start()
             self.addCleanup(patch.stop)
 
     def pass_on(self, value, version):
         with mock.patch.dict(os.environ, COFLUX_NODE="a"):
-            wires = [_codec.serialize(value, self.directory, keyed=keyed) for keyed in (False, True)]
-        with mock.patch.object(tables, "__version__", version), mock.patch.dict(os.environ, COFLUX_NODE="b"):
+            wires = [
+                _codec.serialize(value, self.directory, keyed=keyed) for keyed in (False, True)
+            ]
+        with (
+            mock.patch.object(tables, "__version__", version),
+            mock.patch.dict(os.environ, COFLUX_NODE="b"),
+        ):
             return [_codec.deserialize(wire) for wire in wires][0]
 
     def test_the_same_version_is_not_mentioned(self):
@@ -56,12 +66,18 @@ class VersionsTest(unittest.TestCase):
         self.assertEqual(_package_versions.differences(False), [said + "2.3"])
 
     def test_what_cannot_be_read(self):
-        with self.assertRaisesRegex(ValueError, "by tables 3.1 on the node a, and the node b has tables 2.3. A value .* NotImplementedError: categories. Install"):
+        with self.assertRaisesRegex(
+            ValueError,
+            "by tables 3.1 on the node a, and the node b has tables 2.3. A value .* NotImplementedError: categories. Install",
+        ):
             self.pass_on(Table(7, broken=True), "2.3")
 
     def test_another_table_is_refused(self):
         for value in (Table(7), {"x": Table(7)}, {1, Table(7)}):
-            with self.assertRaisesRegex(ValueError, r"has tables 1.0, which cannot read it: its shape would be \[584, 1\], not \[7, 2\]"):
+            with self.assertRaisesRegex(
+                ValueError,
+                r"has tables 1.0, which cannot read it: its shape would be \[584, 1\], not \[7, 2\]",
+            ):
                 self.pass_on(value, "1.0")
 
     def test_many_are_one_value(self):

@@ -8,7 +8,13 @@ from coflux._runtime._execution import Context
 
 class SchedulesTest(unittest.TestCase):
     def test_a_manifest_has_the_schedule(self):
-        @workflow(schedule="0 2 * * *", timezone="Europe/Berlin", overlap="queue", catch_up="6h", jitter=timedelta(minutes=5))
+        @workflow(
+            schedule="0 2 * * *",
+            timezone="Europe/Berlin",
+            overlap="queue",
+            catch_up="6h",
+            jitter=timedelta(minutes=5),
+        )
         def nightly():
             pass
 
@@ -22,7 +28,13 @@ class SchedulesTest(unittest.TestCase):
 
         self.assertEqual(
             nightly.definition["schedule"],
-            {"cron": "0 2 * * *", "timezone": "Europe/Berlin", "overlap": "queue", "catchUp": 21_600_000, "jitter": 300_000},
+            {
+                "cron": "0 2 * * *",
+                "timezone": "Europe/Berlin",
+                "overlap": "queue",
+                "catchUp": 21_600_000,
+                "jitter": 300_000,
+            },
         )
         self.assertEqual(often.definition["schedule"], {"every": 900_000, "catchUp": "all"})
         self.assertNotIn("schedule", never.definition)
@@ -32,16 +44,22 @@ class SchedulesTest(unittest.TestCase):
         def salaries():
             pass
 
-        self.assertEqual(salaries.definition["schedule"], {"cron": "0 9 25 * *", "calendar": "bank", "freeDay": "before"})
+        self.assertEqual(
+            salaries.definition["schedule"],
+            {"cron": "0 9 25 * *", "calendar": "bank", "freeDay": "before"},
+        )
 
-    def test_a_manifest_has_what_alerts_look_at(self):
+    def test_a_manifest_has_the_alerting_options(self):
         @workflow(late_after="10m", deadline=timedelta(hours=2), on_failure="page")
         def nightly():
             pass
 
-        self.assertEqual(nightly.definition["watch"], {"lateAfter": 600_000, "deadline": 7_200_000, "onFailure": f"{__name__}/page"})
+        self.assertEqual(
+            nightly.definition["watch"],
+            {"lateAfter": 600_000, "deadline": 7_200_000, "onFailure": f"{__name__}/page"},
+        )
 
-    def test_what_is_wrong_is_said(self):
+    def test_invalid_options_are_reported(self):
         for options, said in (
             ({"schedule": "@daily", "every": "1h"}, "exclude each other"),
             ({"overlap": "skip"}, "overlap is that of a schedule"),

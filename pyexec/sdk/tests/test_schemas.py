@@ -36,7 +36,7 @@ class Plan:
 NULL = {"type": "null"}
 
 
-class AcceptsTest(unittest.TestCase):
+class SchemasTest(unittest.TestCase):
     def test_kinds(self):
         for kind, want in [
             (bool, {"type": "boolean"}),
@@ -52,7 +52,14 @@ class AcceptsTest(unittest.TestCase):
             (typing.Annotated[int, "x"], {"type": "integer", "description": "x"}),
             (list[int], {"type": "array", "items": {"type": "integer"}}),
             (dict[str, int], {"type": "object", "additionalProperties": {"type": "integer"}}),
-            (dict[datetime.date, int], {"type": "object", "additionalProperties": {"type": "integer"}, "propertyNames": {"type": "string", "format": "date"}}),
+            (
+                dict[datetime.date, int],
+                {
+                    "type": "object",
+                    "additionalProperties": {"type": "integer"},
+                    "propertyNames": {"type": "string", "format": "date"},
+                },
+            ),
             (dict[int, typing.Any], {"type": "object", "propertyNames": _schemas._KEYS[int]}),
             (typing.NewType("Sku", str), {"type": "string"}),
             (Fields, None),
@@ -76,7 +83,12 @@ class AcceptsTest(unittest.TestCase):
             pass
 
         fields = {"days": {"type": "integer"}, "then": {"anyOf": [{"type": "object"}, NULL]}}
-        want = {"type": "object", "properties": fields, "required": ["days"], "additionalProperties": False}
+        want = {
+            "type": "object",
+            "properties": fields,
+            "required": ["days"],
+            "additionalProperties": False,
+        }
         self.assertEqual(_schemas.schemas(fn), {"plan": want})
 
     def test_defaults_and_stars(self):

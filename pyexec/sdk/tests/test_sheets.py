@@ -21,9 +21,14 @@ WANTED = [{"region": "Süd", "net_amount": "2,50"}, {"region": "north", "net_amo
 class Case(unittest.TestCase):
     name = "sales.csv"
 
-    def read(self, content: bytes | str, *columns: str, warns: str = "", **options: Any) -> list[dict[str, Any]]:
+    def read(
+        self, content: bytes | str, *columns: str, warns: str = "", **options: Any
+    ) -> list[dict[str, Any]]:
         """Returns the rows, and checks that there is the expected warning, or none."""
-        with tempfile.TemporaryDirectory() as directory, contextlib.redirect_stderr(io.StringIO()) as log:
+        with (
+            tempfile.TemporaryDirectory() as directory,
+            contextlib.redirect_stderr(io.StringIO()) as log,
+        ):
             file = File(directory, self.name)
             file.write_bytes(content.encode() if isinstance(content, str) else content)
             rows = file.rows(*(columns or ("name", "amount")), **options)
@@ -47,12 +52,16 @@ class Structure(Case):
         for content in [
             'region,net_amount\nSüd,"2,50"\nnorth,\n'.encode(),
             "Region;Net amount\r\nSüd;2,50\r\n;\r\nnorth\r\n".encode("cp1252"),
-            'sep=;\nSales, March\n\n"Net Amount";"x";"REGION"\n2,50;1; Süd ;\n;2;north;'.encode("utf-8-sig"),
+            'sep=;\nSales, March\n\n"Net Amount";"x";"REGION"\n2,50;1; Süd ;\n;2;north;'.encode(
+                "utf-8-sig"
+            ),
             "region\tnet_amount\rSüd\t2,50\rnorth\t\r".encode("utf-16"),
         ]:
             with self.subTest(content):
                 self.assertEqual(self.read(content, "region", "net_amount"), WANTED)
-        self.assertEqual(self.values("Amount\n12,50\n", "amount", sheet="March", hidden=False), [("12,50",)])
+        self.assertEqual(
+            self.values("Amount\n12,50\n", "amount", sheet="March", hidden=False), [("12,50",)]
+        )
         self.assertEqual(self.values("Gro\u0308ße\n1\n", "größe"), [("1",)])
 
     def test_the_error_names_the_cause(self) -> None:
@@ -62,7 +71,10 @@ class Structure(Case):
             (b"name,amount,Name\n", "several columns"),
             (b"\xd0\xcf\x11\xe0", "old format of Excel"),
             (b"<html><table><tr><th>name</th><th>amount</th></tr></table></html>", "a web page"),
-            (b'<?xml version="1.0"?>\n<Workbook xmlns="urn:schemas-microsoft-com:office:spreadsheet"><Table>', "an XML spreadsheet"),
+            (
+                b'<?xml version="1.0"?>\n<Workbook xmlns="urn:schemas-microsoft-com:office:spreadsheet"><Table>',
+                "an XML spreadsheet",
+            ),
             (b"%PDF-1.7\n\xe2\xe3", "a PDF"),
             (b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR", "not a spreadsheet"),
         ]:
@@ -74,28 +86,57 @@ class Structure(Case):
         ]:  # fmt: skip
             self.refuses("name,amount\n" + rows, "Row 2 of sales.csv has a stray quotation mark")
         self.refuses('"Sales\nname,amount\na,1\n', "Row 1 .* stray")
-        self.assertEqual(self.values('name;amount\n24" screen;1\n"two\n""lines""" ;2\n'), [('24" screen', "1"), ('two\n"lines"', "2")])
+        self.assertEqual(
+            self.values('name;amount\n24" screen;1\n"two\n""lines""" ;2\n'),
+            [('24" screen', "1"), ('two\n"lines"', "2")],
+        )
         self.assertEqual(self.values('name,amount\n"Big" box,1\n'), [("Big box", "1")])
-        self.assertEqual(self.values('name,amount\n"Main St, Apt 2\nBerlin",1\n', warns=r"join several lines .*\(row 2\)"), [("Main St, Apt 2\nBerlin", "1")])
+        self.assertEqual(
+            self.values(
+                'name,amount\n"Main St, Apt 2\nBerlin",1\n', warns=r"join several lines .*\(row 2\)"
+            ),
+            [("Main St, Apt 2\nBerlin", "1")],
+        )
 
     def test_shifted_values(self) -> None:
-        for rows in ["a,2,50,x\n", "Desk,1,234.50,\n", "Desk,1,234.50,\nPen,7,\n", "Desk,12,50,\nPen,7,\n", "Smith, John,5,\nPen,7,\n"]:
+        for rows in [
+            "a,2,50,x\n",
+            "Desk,1,234.50,\n",
+            "Desk,1,234.50,\nPen,7,\n",
+            "Desk,12,50,\nPen,7,\n",
+            "Smith, John,5,\nPen,7,\n",
+        ]:
             self.refuses("name,amount,note\n" + rows, "Row 2 of sales.csv has more values")
-        self.assertEqual(self.values("name,amount,tax\na,1,250,\nb,2,3,\n"), [("a", "1"), ("b", "2")])
-        self.assertEqual(self.values("name;amount\na;1\nb;2;\n", warns="more cells than headings in row 3"), [("a", "1"), ("b", "2")])
+        self.assertEqual(
+            self.values("name,amount,tax\na,1,250,\nb,2,3,\n"), [("a", "1"), ("b", "2")]
+        )
+        self.assertEqual(
+            self.values("name;amount\na;1\nb;2;\n", warns="more cells than headings in row 3"),
+            [("a", "1"), ("b", "2")],
+        )
 
     def test_wrong_arguments_are_not_blamed_on_the_sender(self) -> None:
-        for options in [{"sheet": 0}, {"types": {"amont": int}}, {"types": {"amount": "int"}}, {"encoding": "klingon"}]:
+        for options in [
+            {"sheet": 0},
+            {"types": {"amont": int}},
+            {"types": {"amount": "int"}},
+            {"encoding": "klingon"},
+        ]:
             with self.subTest(options), self.assertRaises((TypeError, LookupError)):
                 self.read("name,amount\n", **options)
 
     def test_a_workbook_without_openpyxl(self) -> None:
-        with mock.patch.dict(sys.modules, openpyxl=None), self.assertRaisesRegex(ImportError, "pip install openpyxl"):
+        with (
+            mock.patch.dict(sys.modules, openpyxl=None),
+            self.assertRaisesRegex(ImportError, "pip install openpyxl"),
+        ):
             self.read(b"PK\x03\x04")
 
 
 def table(names: str, encoding: str) -> bytes:
-    return ("name;amount\r\n" + "".join(f"{name};1\r\n" for name in names.split("|"))).encode(encoding)
+    return ("name;amount\r\n" + "".join(f"{name};1\r\n" for name in names.split("|"))).encode(
+        encoding
+    )
 
 
 POLISH = "Łukasz Żółć|Wałęsa|Gdańsk|Świętokrzyska|Białystok|Częstochowa|Elżbieta|Małgorzata|Poznań|Dąbrowski"
@@ -119,7 +160,9 @@ class Encodings(Case):
         for encoding in ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]:
             for options in [{}, {"encoding": "cp1250"}]:
                 with self.subTest(encoding, **options):
-                    self.assertEqual(self.names(table("Müller|山田", encoding), **options), "Müller|山田")
+                    self.assertEqual(
+                        self.names(table("Müller|山田", encoding), **options), "Müller|山田"
+                    )
 
     def test_western_text_is_read_without_a_warning(self) -> None:
         for names in [WESTERN, *WESTERN.split("|")]:
@@ -132,7 +175,10 @@ class Encodings(Case):
             "cp932": "山田|田中", "gbk": "张三", "mac-roman": "Müller|José|Köln", "cp850": "Müller|José",
         }.items():  # fmt: skip
             for name in names.split("|"):
-                self.refuses(table(f"Ann|{name}", encoding), "Row 3 of sales.csv would be read as .*CSV UTF-8")
+                self.refuses(
+                    table(f"Ann|{name}", encoding),
+                    "Row 3 of sales.csv would be read as .*CSV UTF-8",
+                )
                 self.assertEqual(self.names(table(name, encoding), encoding=encoding), name)
 
     def test_a_bad_byte(self) -> None:
@@ -143,16 +189,26 @@ class Encodings(Case):
 
     def test_only_the_requested_columns_count(self) -> None:
         self.assertEqual(self.values(table("Иванов", "cp1251"), "amount"), [("1",)])
-        self.assertEqual(self.values(b"name;amount;note\nM\xc3\xbcller;1;\xe9\n"), [("Müller", "1")])
-        self.assertEqual(self.values(b"name;amount;note\nM\xfcller;1;Jos\xc3\xa9\n"), [("Müller", "1")])
+        self.assertEqual(
+            self.values(b"name;amount;note\nM\xc3\xbcller;1;\xe9\n"), [("Müller", "1")]
+        )
+        self.assertEqual(
+            self.values(b"name;amount;note\nM\xfcller;1;Jos\xc3\xa9\n"), [("Müller", "1")]
+        )
 
     def test_one_odd_word_among_many_is_a_warning(self) -> None:
         names = f"{WESTERN}|Barsebäckværket"
         self.assertEqual(self.names(table(names, "cp1252"), warns="Barsebäckværket"), names)
 
     def test_a_heading_shows_the_encoding(self) -> None:
-        self.assertEqual(self.values("Částka CZK;name\n1;Dvořák Tomáš\n".encode("cp1250"), "name", "Částka CZK"), [("Dvořák Tomáš", "1")])
-        self.assertEqual(self.values("Сумма;name\n1;Иванов\n".encode("cp1251"), "name", "сумма"), [("Иванов", "1")])
+        self.assertEqual(
+            self.values("Částka CZK;name\n1;Dvořák Tomáš\n".encode("cp1250"), "name", "Částka CZK"),
+            [("Dvořák Tomáš", "1")],
+        )
+        self.assertEqual(
+            self.values("Сумма;name\n1;Иванов\n".encode("cp1251"), "name", "сумма"),
+            [("Иванов", "1")],
+        )
 
 
 @unittest.skipUnless(importlib.util.find_spec("chardet"), "needs chardet")
@@ -161,10 +217,15 @@ class Detection(Case):
         if [*map(int, importlib.import_module("chardet").__version__.split(".")[:2])] < [7, 8]:
             self.skipTest("needs chardet 7.8")
         for names, encoding in [(POLISH, "cp1250"), (RUSSIAN, "cp1251")]:
-            self.assertEqual(self.values(table(names, encoding), "name", warns=f"guessed \\({encoding}\\)"), [(name,) for name in names.split("|")])
+            self.assertEqual(
+                self.values(table(names, encoding), "name", warns=f"guessed \\({encoding}\\)"),
+                [(name,) for name in names.split("|")],
+            )
 
     def test_western_and_short_texts_are_not_guessed(self) -> None:
-        self.assertEqual(self.values(table(WESTERN, "cp1252"), "name"), [(name,) for name in WESTERN.split("|")])
+        self.assertEqual(
+            self.values(table(WESTERN, "cp1252"), "name"), [(name,) for name in WESTERN.split("|")]
+        )
         self.refuses(table("Łukasz Żółć", "cp1250"), "would be read as")
 
 
@@ -178,8 +239,16 @@ class Types(Case):
         for kind, cells, wanted in [
             (Decimal, "1.200|2,50|", [Decimal(1200), Decimal("2.50"), None]),
             (Decimal, "1.200|2.50", [Decimal("1.200"), Decimal("2.50")]),
-            (Decimal, "1,200|1,200,300|12,34,567.5", [Decimal(1200), Decimal(1200300), Decimal("1234567.5")]),
-            (float, "1\xa0234,5|−5|5-|(1,5)|0,125|+,5|1E-3", [1234.5, -5.0, -5.0, -1.5, 0.125, 0.5, 0.001]),
+            (
+                Decimal,
+                "1,200|1,200,300|12,34,567.5",
+                [Decimal(1200), Decimal(1200300), Decimal("1234567.5")],
+            ),
+            (
+                float,
+                "1\xa0234,5|−5|5-|(1,5)|0,125|+,5|1E-3",
+                [1234.5, -5.0, -5.0, -1.5, 0.125, 0.5, 0.001],
+            ),
             (float, "CHF 1'234.50|-CHF 2|3 CHF|(CHF 4)", [1234.5, -2.0, 3.0, -4.0]),
             (float, "120,- €|1.200,--|-3,–|3,45 €|€ -", [120.0, 1200.0, -3.0, 3.45, 0.0]),
             (int, "Fr. 1'200.-|Fr. 12.–", [1200, 12]),
@@ -187,24 +256,48 @@ class Types(Case):
             (date, "01/02/2026|31/12/2026|2026-12-31", [first, last, last]),
             (date, "02/01/2026|12/31/2026 11:00 PM", [first, last]),
             (date, "1.2.2026|20261231|31-Dec-2026|December 31, 2026", [first, last, last, last]),
-            (datetime, "31.12.2026 12:05 AM|2026-12-31T14:30:01.5-01:00", [datetime(2026, 12, 31, 0, 5), datetime(2026, 12, 31, 14, 30, 1, 500000, timezone(timedelta(hours=-1)))]),
+            (
+                datetime,
+                "31.12.2026 12:05 AM|2026-12-31T14:30:01.5-01:00",
+                [
+                    datetime(2026, 12, 31, 0, 5),
+                    datetime(2026, 12, 31, 14, 30, 1, 500000, timezone(timedelta(hours=-1))),
+                ],
+            ),
             (time, "2:30 pm", [time(14, 30)]),
             (bool, "No|TRUE", [False, True]),
             (str, "007", ["007"]),
             (lambda cell: Decimal(cell), "1.200|", [Decimal("1.200"), None]),
         ]:
             with self.subTest(cells):
-                self.assertEqual(repr([amount for _, amount in self.values(column(cells), types={"amount": kind})]), repr(wanted))
+                self.assertEqual(
+                    repr(
+                        [amount for _, amount in self.values(column(cells), types={"amount": kind})]
+                    ),
+                    repr(wanted),
+                )
 
     def test_a_dash_in_place_of_zero_is_refused(self) -> None:
         self.refuses(column("Fr. 12.-|Fr. –.50"), "Row 3", types={"amount": Decimal})
 
     def test_years_with_two_digits(self) -> None:
-        self.assertEqual(self.values(column("31.12.26"), types={"amount": date}, warns="row 2 is in 2026"), [("x", date(2026, 12, 31))])
+        self.assertEqual(
+            self.values(column("31.12.26"), types={"amount": date}, warns="row 2 is in 2026"),
+            [("x", date(2026, 12, 31))],
+        )
 
     def test_a_total_is_kept_with_a_warning(self) -> None:
         for label, warns in [("Total", "looks like a total .*row 4"), ("", "row 4"), ("c", "")]:
-            self.assertEqual(len(self.values(f"name;amount\na;0,1\nb;0,2\n{label};0,3\n", types={"amount": float}, warns=warns)), 3)
+            self.assertEqual(
+                len(
+                    self.values(
+                        f"name;amount\na;0,1\nb;0,2\n{label};0,3\n",
+                        types={"amount": float},
+                        warns=warns,
+                    )
+                ),
+                3,
+            )
         for rows, warns in [
             ("a;1|b;2|Sum 2026;3|Printed today;", "row 4"),
             ("a;1|b;2|Zwischensumme A;3|c;4|Zwischensumme B;4|Gesamt;7", "rows 4, 6 and 7"),
@@ -212,11 +305,17 @@ class Types(Case):
             ("a;1|Total;9", "row 3"),  # of rows that are hidden
             ("a;1|Summer sale;5|Total Energies;2", ""),
         ]:
-            self.values("name;amount\n" + rows.replace("|", "\n"), types={"amount": int}, warns=warns)
+            self.values(
+                "name;amount\n" + rows.replace("|", "\n"), types={"amount": int}, warns=warns
+            )
 
     def test_what_does_not_fit_is_refused_with_its_row(self) -> None:
         for kind, cells, sentence in [
-            (Decimal, "7|1.200|3.450", 'Row 3 of sales.csv has "1.200" in the column amount, which can mean 1200 or 1.2'),
+            (
+                Decimal,
+                "7|1.200|3.450",
+                'Row 3 of sales.csv has "1.200" in the column amount, which can mean 1200 or 1.2',
+            ),
             (int, "1,000", "can mean 1000 or 1"),
             (float, "2,50|2.50", 'Row 3 .* but row 2 has "2,50"'),
             (Decimal, "$5|5 €", "Row 3 .* one currency"),
@@ -224,8 +323,34 @@ class Types(Case):
             (date, "31/12/26", "can mean"),
             (date, "31/12/2026|12/31/2026", "Row 3 .* one format"),
             (lambda cell: Decimal(cell), "1|x", "Row 3 .* not a valid value"),
-            *((Decimal, cell, "Row 2 .* not a number") for cell in ["NaN", "#N/A", "-", "12 34", "1.2.3", "5%", "5 kg", "1_0", "1€2", "--5", "(-5)", "2²"]),
+            *(
+                (Decimal, cell, "Row 2 .* not a number")
+                for cell in [
+                    "NaN",
+                    "#N/A",
+                    "-",
+                    "12 34",
+                    "1.2.3",
+                    "5%",
+                    "5 kg",
+                    "1_0",
+                    "1€2",
+                    "--5",
+                    "(-5)",
+                    "2²",
+                ]
+            ),
             *((int, cell, "not a whole number") for cell in ["2,5", "1.23E+11"]),
-            *((date, cell, "not a date") for cell in ["30.02.2026", "46000", "2026-12-31 25:00", "1.2", "Dec 2026", "a b 2026"]),
+            *(
+                (date, cell, "not a date")
+                for cell in [
+                    "30.02.2026",
+                    "46000",
+                    "2026-12-31 25:00",
+                    "1.2",
+                    "Dec 2026",
+                    "a b 2026",
+                ]
+            ),
         ]:
             self.refuses(column(cells), sentence, types={"amount": kind})

@@ -14,14 +14,21 @@ class ShellTest(unittest.TestCase):
 
     def test_a_command_has_the_variables_of_the_machine(self):
         with tempfile.NamedTemporaryFile("w") as file:
-            file.write("# all users\nPATH=/games\nexport LANG='de_DE.UTF-8'  # German\nhttp_proxy=\"http://proxy:3128/\"\nno variable\n")
+            file.write(
+                "# all users\nPATH=/games\nexport LANG='de_DE.UTF-8'  # German\nhttp_proxy=\"http://proxy:3128/\"\nno variable\n"
+            )
             file.flush()
             code = f"""from coflux import shell; shell._FILES = ({file.name!r}, "/none"); shell.run('echo $LANG $http_proxy $PATH')"""
             done = subprocess.run([sys.executable, "-c", code], capture_output=True, check=True)
         self.assertEqual(done.stdout, b"de_DE.UTF-8 http://proxy:3128/ /usr/bin:/bin\n")
 
     def test_the_user_of_commands_is_known(self):
-        self.assertEqual(shell.whoami(), subprocess.run(["id", "-un"], capture_output=True, check=True, text=True).stdout.strip())
+        self.assertEqual(
+            shell.whoami(),
+            subprocess.run(
+                ["id", "-un"], capture_output=True, check=True, text=True
+            ).stdout.strip(),
+        )
 
     def test_a_run_fails_with_its_command(self):
         with self.assertRaisesRegex(subprocess.CalledProcessError, "exit 3.* exit status 3"):

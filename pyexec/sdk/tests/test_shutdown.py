@@ -11,7 +11,7 @@ def nothing():
     pass
 
 
-class LeavingTest(unittest.TestCase):
+class ShutdownTest(unittest.TestCase):
     def test_time_after_a_value(self):
         node = {"linger_ms": 300_000}
         for options, params, value, want in (
@@ -26,7 +26,9 @@ class LeavingTest(unittest.TestCase):
         ):
             with self.subTest(options=options, params=params, value=value):
                 target = cf.task(**options)(nothing)
-                self.assertAlmostEqual(_shutdown.linger(params, time.monotonic() - 10, target, value), want, delta=2)
+                self.assertAlmostEqual(
+                    _shutdown.linger(params, time.monotonic() - 10, target, value), want, delta=2
+                )
 
 
 if __name__ == "__main__":

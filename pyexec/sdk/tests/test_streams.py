@@ -22,7 +22,11 @@ def inline(value):
 class StreamTest(EngineTest):
     def setUp(self):
         super().setUp()
-        self.answers["stream_register"] = lambda params: {"id": f"R:1_{params['position']}", "index": params["position"], "head": -1}
+        self.answers["stream_register"] = lambda params: {
+            "id": f"R:1_{params['position']}",
+            "index": params["position"],
+            "head": -1,
+        }
         _streams._writers.clear()
 
     def read_pending(self, method, **params):
@@ -32,7 +36,11 @@ class StreamTest(EngineTest):
         """What was sent until all streams were written."""
         for writer in _streams._writers:
             writer.thread.join()
-        return [(name, params) for name, params in self.said_until_now() if name in ("stream_append", "stream_close")]
+        return [
+            (name, params)
+            for name, params in self.said_until_now()
+            if name in ("stream_append", "stream_close")
+        ]
 
     def said_until_now(self):
         self.sent("")
@@ -52,17 +60,36 @@ class StreamTest(EngineTest):
         self.assertEqual(made, [])
         self.read_pending("stream_demand", index=0, n=2)
         self.read_pending("stream_demand", index=0, n=2)
-        self.assertEqual(self.written(), [
-            *(("stream_append", {"index": 0, "sequence": n, "value": inline(n)}) for n in range(3)), ("stream_close", {"index": 0}),
-        ])
+        self.assertEqual(
+            self.written(),
+            [
+                *(
+                    ("stream_append", {"index": 0, "sequence": n, "value": inline(n)})
+                    for n in range(3)
+                ),
+                ("stream_close", {"index": 0}),
+            ],
+        )
         self.assertEqual((made, self.context.writing), ([0, 1, 2], 0))
 
     def test_iterators_that_stay_in_their_process(self):
         stream = _target.run(lambda: csv.DictReader(["a,b", "1,2", "3,4"]), (), {})
         self.read_pending("stream_demand", index=0, n=9)
-        self.assertEqual([params["value"]["value"]["items"] for name, params in self.written() if name == "stream_append"], [["a", "1", "b", "2"], ["a", "3", "b", "4"]])
+        self.assertEqual(
+            [
+                params["value"]["value"]["items"]
+                for name, params in self.written()
+                if name == "stream_append"
+            ],
+            [["a", "1", "b", "2"], ["a", "3", "b", "4"]],
+        )
         self.assertIsInstance(stream, cf.Stream)
-        for other in (zip([1], [2]), itertools.chain([1]), sqlite3.connect(":memory:").execute("SELECT 1"), open(__file__)):
+        for other in (
+            zip([1], [2]),
+            itertools.chain([1]),
+            sqlite3.connect(":memory:").execute("SELECT 1"),
+            open(__file__),
+        ):
             self.assertIs(_target.run(lambda other=other: other, (), {}), other)
         other.close()
 
@@ -71,7 +98,10 @@ class StreamTest(EngineTest):
             cf.stream((n for n in ()), **options)
         self.read_pending("stream_demand", index=0, n=1)
         self.written()
-        self.assertEqual(self.sent("stream_register"), [{"position": 0, "buffer": 3, "timeout_ms": 2000}, {"position": 1}])
+        self.assertEqual(
+            self.sent("stream_register"),
+            [{"position": 0, "buffer": 3, "timeout_ms": 2000}, {"position": 1}],
+        )
         for wrong in ({"buffer": -1}, {"buffer": True}, {"timeout": 0}):
             with self.assertRaises(ValueError):
                 cf.stream((n for n in ()), **wrong)
@@ -86,7 +116,10 @@ class StreamTest(EngineTest):
         for index in (0, 1, 3, 4):
             self.read_pending("stream_demand", index=index, n=1)
         self.written()
-        self.assertEqual([(p.get("buffer"), p.get("timeout_ms")) for p in self.sent("stream_register")], [(7, 5000), (0, 5000), (None, 5000), (7, None), (7, 1000)])
+        self.assertEqual(
+            [(p.get("buffer"), p.get("timeout_ms")) for p in self.sent("stream_register")],
+            [(7, 5000), (0, 5000), (None, 5000), (7, None), (7, 1000)],
+        )
 
     def test_streams_that_are_opened_at_once(self):
         """Each has a number of its own. The engine would take the second request for a repeat."""
@@ -98,12 +131,17 @@ class StreamTest(EngineTest):
             return ask(method, params)
 
         self.context.ask = late
-        threads = [threading.Thread(target=lambda: cf.stream((n for n in range(2)), buffer=None)) for _ in range(2)]
+        threads = [
+            threading.Thread(target=lambda: cf.stream((n for n in range(2)), buffer=None))
+            for _ in range(2)
+        ]
         for thread in threads:
             thread.start()
         for thread in threads:
             thread.join()
-        self.assertEqual(sorted(params["index"] for _, params in self.written()), [0, 0, 0, 1, 1, 1])
+        self.assertEqual(
+            sorted(params["index"] for _, params in self.written()), [0, 0, 0, 1, 1, 1]
+        )
 
     def test_a_writer_that_fails(self):
         def fails():
@@ -112,7 +150,10 @@ class StreamTest(EngineTest):
 
         cf.stream(fails(), buffer=None)
         [(_, item), (_, end)] = self.written()
-        self.assertEqual((item["value"], end["error"]["type"], end["error"]["message"]), (inline(1), "builtins.ValueError", "no more"))
+        self.assertEqual(
+            (item["value"], end["error"]["type"], end["error"]["message"]),
+            (inline(1), "builtins.ValueError", "no more"),
+        )
 
     def test_a_writer_that_is_stopped(self):
         ended = []
@@ -130,7 +171,7 @@ class StreamTest(EngineTest):
         self.assertEqual([name for name, _ in self.written()], ["stream_append"])
         self.assertEqual(ended, [True])
 
-    def test_a_writer_without_a_limit_hears_of_its_end(self):
+    def test_a_close_reaches_a_writer_without_a_limit(self):
         begun, ended = threading.Event(), []
 
         def endless():
@@ -154,11 +195,15 @@ class StreamTest(EngineTest):
                 yield n
 
         cf.stream(numbers(), buffer=None)
-        self.assertEqual([name for name, _ in self.written()], ["stream_append", "stream_append", "stream_close"])
+        self.assertEqual(
+            [name for name, _ in self.written()], ["stream_append", "stream_append", "stream_close"]
+        )
 
     def read(self, stream, items, reason="complete", error=None, number=0):
         read = iter(stream)
-        self.read_pending("stream_items", subscription_id=number, items=[[n, inline(n)] for n in items])
+        self.read_pending(
+            "stream_items", subscription_id=number, items=[[n, inline(n)] for n in items]
+        )
         self.read_pending("stream_closed", subscription_id=number, reason=reason, error=error)
         return read
 
@@ -169,13 +214,28 @@ class StreamTest(EngineTest):
         with self.read(part, [3], number=1) as items:
             self.assertEqual(next(items), 3)
         subscribe = {"from_sequence": 0, "prefetch": 16, "stream_id": "R:2_0"}
-        self.assertEqual(self.sent("stream_subscribe"), [
-            {**subscribe, "subscription_id": 0, "stride": {"start": 0, "stop": None, "step": 1}},
-            {**subscribe, "subscription_id": 1, "stride": {"start": 3, "stop": 11, "step": 2}},
-        ])
-        self.assertEqual([(ack["count"], ack["sequence"]) for ack in self.sent("stream_ack")], [(8, 7), (16, 15), (20, 19)])
-        self.assertEqual(self.sent("stream_unsubscribe"), [{"subscription_id": 0}, {"subscription_id": 1}])
-        self.assertEqual(self.context.serialize(part)["value"], {"type": "stream", "id": "R:2_0", "stride": {"start": 3, "stop": 11, "step": 2}})
+        self.assertEqual(
+            self.sent("stream_subscribe"),
+            [
+                {
+                    **subscribe,
+                    "subscription_id": 0,
+                    "stride": {"start": 0, "stop": None, "step": 1},
+                },
+                {**subscribe, "subscription_id": 1, "stride": {"start": 3, "stop": 11, "step": 2}},
+            ],
+        )
+        self.assertEqual(
+            [(ack["count"], ack["sequence"]) for ack in self.sent("stream_ack")],
+            [(8, 7), (16, 15), (20, 19)],
+        )
+        self.assertEqual(
+            self.sent("stream_unsubscribe"), [{"subscription_id": 0}, {"subscription_id": 1}]
+        )
+        self.assertEqual(
+            self.context.serialize(part)["value"],
+            {"type": "stream", "id": "R:2_0", "stride": {"start": 3, "stop": 11, "step": 2}},
+        )
         self.assertEqual(self.context.serialize(stream)["value"], {"type": "stream", "id": "R:2_0"})
 
     def test_many_readers_in_an_event_loop(self):
@@ -192,7 +252,9 @@ class StreamTest(EngineTest):
             self.read_pending("stream_items", subscription_id=last, items=[[0, inline("x")]])
             done, _ = await asyncio.wait(tasks, timeout=10, return_when=asyncio.FIRST_COMPLETED)
             for number in range(last):
-                self.read_pending("stream_closed", subscription_id=number, reason="complete", error=None)
+                self.read_pending(
+                    "stream_closed", subscription_id=number, reason="complete", error=None
+                )
             await asyncio.gather(*tasks)
             return [task.result() for task in done]
 
@@ -204,7 +266,10 @@ class StreamTest(EngineTest):
         place = "_cursor/R:2_0/0,None,1"
 
         def saved():
-            return [{name: value["value"] for name, value in update.get("set", {}).items()} for update in self.sent("checkpoint_update")]
+            return [
+                {name: value["value"] for name, value in update.get("set", {}).items()}
+                for update in self.sent("checkpoint_update")
+            ]
 
         with cf.suspense(2):
             for value in self.read(cf.Stream("R:2_0"), [0, 1, 2]):
@@ -212,7 +277,9 @@ class StreamTest(EngineTest):
                 if value == 1:
                     other.set("a")
                     other.reset()
-        self.assertEqual(saved(), [{"total": 1, place: 1}, {"total": 3, place: 2}, {"total": 6, place: 3}])
+        self.assertEqual(
+            saved(), [{"total": 1, place: 1}, {"total": 3, place: 2}, {"total": 6, place: 3}]
+        )
         self.assertEqual(self.sent("checkpoint_update")[1]["reset"], ["other"])
         self.assertEqual(self.sent("stream_subscribe")[0]["stride"]["start"], 0)
 
@@ -240,7 +307,7 @@ class StreamTest(EngineTest):
                 total.set(9)
         self.assertEqual(saved(), [{"total": 8}, {"total": 9, place + "#1": 1}])
 
-    def test_a_loop_gives_the_process_up(self):
+    def test_a_loop_releases_the_process(self):
         class Gone(BaseException):
             pass
 
@@ -255,7 +322,14 @@ class StreamTest(EngineTest):
         with cf.suspense(2), self.assertRaises(Gone):
             next(iter(cf.Stream("R:2_0", 4, None, 2)))
         self.assertEqual(asked, [(None, None, {"stream_id": "R:2_0", "sequence": 4})])
-        self.assertEqual(self.sent("select")[0], {"handles": [{"type": "stream", "id": "R:2_0", "sequence": 4}], "timeout_ms": 2000, "suspend": False})
+        self.assertEqual(
+            self.sent("select")[0],
+            {
+                "handles": [{"type": "stream", "id": "R:2_0", "sequence": 4}],
+                "timeout_ms": 2000,
+                "suspend": False,
+            },
+        )
         self.assertEqual(len(self.sent("stream_unsubscribe")), 2)
 
     def test_ends(self):
@@ -288,7 +362,10 @@ class LocalTest(unittest.TestCase):
         self.assertEqual(made, [])
         self.assertEqual(list(stream.slice(1, 3)), [1, 2])
         self.assertEqual(made, [0, 1, 2])
-        self.assertEqual((list(stream), list(stream.partition(2, 1)), list(stream.slice(9))), ([0, 1, 2, 3, 4], [1, 3], []))
+        self.assertEqual(
+            (list(stream), list(stream.partition(2, 1)), list(stream.slice(9))),
+            ([0, 1, 2, 3, 4], [1, 3], []),
+        )
         self.assertEqual(made, [0, 1, 2, 3, 4])
 
     def test_parts_of_parts(self):
@@ -298,7 +375,11 @@ class LocalTest(unittest.TestCase):
         stream = cf.Stream("R:1_0")
         self.assertEqual(stride(stream.slice(0, 3).slice(5)), (5, 3, 1))
         self.assertEqual(stride(stream.stride(1, 20, 3).stride(2, 4, 2)), (7, 13, 6))
-        for wrong in (lambda: stream.slice(-1), lambda: stream.partition(2, 2), lambda: stream.stride(step=0)):
+        for wrong in (
+            lambda: stream.slice(-1),
+            lambda: stream.partition(2, 2),
+            lambda: stream.stride(step=0),
+        ):
             with self.assertRaises(ValueError):
                 wrong()
 

@@ -35,9 +35,16 @@ class TargetTest(unittest.TestCase):
         self.assertEqual((add.__name__, add.__doc__, add.module), ("add", "Adds.", __name__))
 
     def test_what_belongs_to_a_run_needs_one(self):
-        for call in [lambda: cf.Execution("x", "m", "t").result(), lambda: cf.Input("x").poll(), lambda: cf.select([cf.Input("x")]),
-                     lambda: cf.Asset("a", cf.AssetMetadata(None, 0, 0)).entries, lambda: cf.AssetEntry("p", "b", 0, {}).restore()]:
-            with self.assertRaisesRegex(RuntimeError, "belongs to a run, and this process is not part of one$"):
+        for call in [
+            lambda: cf.Execution("x", "m", "t").result(),
+            lambda: cf.Input("x").poll(),
+            lambda: cf.select([cf.Input("x")]),
+            lambda: cf.Asset("a", cf.AssetMetadata(None, 0, 0)).entries,
+            lambda: cf.AssetEntry("p", "b", 0, {}).restore(),
+        ]:
+            with self.assertRaisesRegex(
+                RuntimeError, "belongs to a run, and this process is not part of one$"
+            ):
                 call()
 
     def test_binding(self):
@@ -58,7 +65,9 @@ class TargetTest(unittest.TestCase):
         def near(a, b=2):
             return a + b
 
-        self.assertEqual((near.module, near.name, near.kind, near(1)), ("other.place", "far", "workflow", 3))
+        self.assertEqual(
+            (near.module, near.name, near.kind, near(1)), ("other.place", "far", "workflow", 3)
+        )
         self.assertEqual((packed(near, a=1), near.options.wire()), ([1], {"retries": {"limit": 1}}))
         with self.assertRaisesRegex(ValueError, "'task' or 'workflow', not 'x'"):
             cf.stub("m", type="x")
@@ -71,15 +80,28 @@ class TargetTest(unittest.TestCase):
             """Says what it does."""
 
         definition = target.definition
-        self.assertEqual(definition, {
-            "module": __name__, "name": "target", "type": "task", "wait_for": [0], "requires": {"x": ["true"]},
-            "cache": {"params": [1], "max_age_ms": 5000}, "instruction": "Says what it does.",
-            "parameters": [
-                {"name": "a", "annotation": "int", "default": None, "schema": {"type": "integer"}},
-                {"name": "b", "annotation": None, "default": '"x"'},
-                {"name": "c", "annotation": None, "default": None, "optional": True},
-            ],
-        })
+        self.assertEqual(
+            definition,
+            {
+                "module": __name__,
+                "name": "target",
+                "type": "task",
+                "wait_for": [0],
+                "requires": {"x": ["true"]},
+                "cache": {"params": [1], "max_age_ms": 5000},
+                "instruction": "Says what it does.",
+                "parameters": [
+                    {
+                        "name": "a",
+                        "annotation": "int",
+                        "default": None,
+                        "schema": {"type": "integer"},
+                    },
+                    {"name": "b", "annotation": None, "default": '"x"'},
+                    {"name": "c", "annotation": None, "default": None, "optional": True},
+                ],
+            },
+        )
 
     def test_in_a_running_loop_the_coroutine_is_handed_on(self):
         async def main():
@@ -99,13 +121,34 @@ class TargetTest(unittest.TestCase):
 
     def test_all_kinds_of_parameters(self):
         """What arrives is what a plain call gives."""
+
         def every(a, b=2, /, c=3, *rest, d, e=5, **others):
             return a, b, c, rest, d, e, others
 
-        shapes = [every, lambda *a: a, lambda **k: k, lambda *, k=1: k, lambda p, /: p, lambda a, *, b: (a, b),
-                  functools.partial(every, 1, d=4), max, staticmethod(lambda a: a), "{} {}".format]
-        calls = [((1,), {"d": 4}), ((1, 2, 3, 4, 5), {"d": 0, "f": 6, "a": 7}), ((1,), {"c": 0, "d": 0, "rest": 1}), ((), {}),
-                 ((1, 2), {}), ((1,), {"k": 2}), ((), {"k": 2}), ((1,), {"b": 2}), (([1, 2],), {}), ((1,), {})]
+        shapes = [
+            every,
+            lambda *a: a,
+            lambda **k: k,
+            lambda *, k=1: k,
+            lambda p, /: p,
+            lambda a, *, b: (a, b),
+            functools.partial(every, 1, d=4),
+            max,
+            staticmethod(lambda a: a),
+            "{} {}".format,
+        ]
+        calls = [
+            ((1,), {"d": 4}),
+            ((1, 2, 3, 4, 5), {"d": 0, "f": 6, "a": 7}),
+            ((1,), {"c": 0, "d": 0, "rest": 1}),
+            ((), {}),
+            ((1, 2), {}),
+            ((1,), {"k": 2}),
+            ((), {"k": 2}),
+            ((1,), {"b": 2}),
+            (([1, 2],), {}),
+            ((1,), {}),
+        ]
         agreed = 0
         for number, fn in enumerate(shapes):
             target = cf.task(name="t")(fn)
@@ -118,7 +161,9 @@ class TargetTest(unittest.TestCase):
                 self.assertEqual(fn(*args, **kwargs), want, (number, args, kwargs))
                 agreed += 1
         self.assertGreater(agreed, 25)
-        with self.assertRaisesRegex(TypeError, r"t\(\) takes the values of \*a as one list, not str"):
+        with self.assertRaisesRegex(
+            TypeError, r"t\(\) takes the values of \*a as one list, not str"
+        ):
             cf.task(name="t")(lambda *a: a).parameters.unpack("t", ["x"])
 
     def test_input_models(self):
@@ -134,7 +179,11 @@ class TargetTest(unittest.TestCase):
     def test_exports(self):
         for name in cf.__all__:
             self.assertIsNotNone(getattr(cf, name))
-        public = {name for name in vars(cf) if not name.startswith("_") and type(vars(cf)[name]).__name__ != "module"}
+        public = {
+            name
+            for name in vars(cf)
+            if not name.startswith("_") and type(vars(cf)[name]).__name__ != "module"
+        }
         self.assertEqual(public - {"TYPE_CHECKING"}, set(cf.__all__) - {"__version__"})
         self.assertEqual(set(cf.__all__) - set(dir(cf)), set())
         self.assertRaises(AttributeError, lambda: cf.nothing)
@@ -152,13 +201,23 @@ class ErrorTest(unittest.TestCase):
         exc = _failures.rebuild("builtins.ZeroDivisionError", "no")
         self.assertIsInstance(exc, cf.ExecutionError)
         self.assertIsInstance(exc, ZeroDivisionError)
-        self.assertEqual((str(exc), exc.error_type, type(exc).__name__), ("no", "builtins.ZeroDivisionError", "ZeroDivisionError"))
+        self.assertEqual(
+            (str(exc), exc.error_type, type(exc).__name__),
+            ("no", "builtins.ZeroDivisionError", "ZeroDivisionError"),
+        )
         self.assertEqual(_errors.type_name(exc), "builtins.ZeroDivisionError")
         self.assertIs(type(exc), type(_failures.rebuild("builtins.ZeroDivisionError", "again")))
         self.assertEqual(str(_failures.rebuild("builtins.KeyError", "k")), "k")
 
     def test_plain_where_it_cannot_be_rebuilt(self):
-        for name in ["no.such.Module", "builtins.Exception", "builtins.int", "", "builtins.BaseException", "Odd"]:
+        for name in [
+            "no.such.Module",
+            "builtins.Exception",
+            "builtins.int",
+            "",
+            "builtins.BaseException",
+            "Odd",
+        ]:
             exc = _failures.rebuild(name, "text")
             self.assertIs(type(exc), cf.ExecutionError)
             self.assertEqual((str(exc), _errors.type_name(exc)), ("text", name))
@@ -168,11 +227,20 @@ class ErrorTest(unittest.TestCase):
         decline = Declined("k7", reason="late")
         decline.lock = threading.Lock()
         for exc, contents in [
-            (subprocess.CalledProcessError(7, ["sh"], "out", "x" * 5000), {"returncode": 7, "cmd": ["sh"], "stdout": "out"}),
-            (FileNotFoundError(2, "No such file", "f.csv"), {"errno": 2, "strerror": "No such file", "filename": "f.csv"}),
+            (
+                subprocess.CalledProcessError(7, ["sh"], "out", "x" * 5000),
+                {"returncode": 7, "cmd": ["sh"], "stdout": "out"},
+            ),
+            (
+                FileNotFoundError(2, "No such file", "f.csv"),
+                {"errno": 2, "strerror": "No such file", "filename": "f.csv"},
+            ),
             (KeyError("price"), {"args": ("price",)}),
             (json.JSONDecodeError("odd", "{", 1), {"msg": "odd", "pos": 1, "lineno": 1}),
-            (UnicodeDecodeError("utf-8", b"\xff", 0, 1, "why"), {"object": b"\xff", "reason": "why"}),
+            (
+                UnicodeDecodeError("utf-8", b"\xff", 0, 1, "why"),
+                {"object": b"\xff", "reason": "why"},
+            ),
             (ModuleNotFoundError("no x", name="x"), {"name": "x"}),
             (SystemExit("why"), {"code": "why"}),
             (KeyboardInterrupt(), {"args": ()}),
@@ -200,30 +268,46 @@ class ErrorTest(unittest.TestCase):
         group = ExceptionGroup("several", [Declined("k7", reason="late"), OSError(2, "no")])  # noqa: F821
         sent = _traceback.describe(group, None)
         got = _failures.rebuild(sent["type"], sent["message"], sent["exact"])
-        self.assertEqual([got.split(kind)[0].exceptions[0].args for kind in (Declined, OSError)], [("no such key: k7",), (2, "no")])
+        self.assertEqual(
+            [got.split(kind)[0].exceptions[0].args for kind in (Declined, OSError)],
+            [("no such key: k7",), (2, "no")],
+        )
 
     def test_tracebacks_end_at_the_line_that_failed(self):
         there = 'Traceback (most recent call last):\n  File "/x/steps.py", line 3, in clean\n    row["price"]\n'
-        exc = _failures.rebuild("builtins.KeyError", "'price'", None, there, "clean, step 2, on node b")
+        exc = _failures.rebuild(
+            "builtins.KeyError", "'price'", None, there, "clean, step 2, on node b"
+        )
         try:
             try:
                 raise exc
             except KeyError as caught:
-                self.assertIn("in clean, step 2, on node b", "".join(traceback.format_exception(caught)))
+                self.assertIn(
+                    "in clean, step 2, on node b", "".join(traceback.format_exception(caught))
+                )
                 raise ValueError("no prices") from caught
         except ValueError as caught:
             lines = [line.strip() for line in _traceback.text(caught).splitlines()]
         wanted = [
-            "raise exc", 'File "", line 0, in clean, step 2, on node b', 'File "/x/steps.py", line 3, in clean', 'row["price"]',
-            "KeyError: 'price'", "The above exception was the direct cause of the following exception:", "ValueError: no prices",
+            "raise exc",
+            'File "", line 0, in clean, step 2, on node b',
+            'File "/x/steps.py", line 3, in clean',
+            'row["price"]',
+            "KeyError: 'price'",
+            "The above exception was the direct cause of the following exception:",
+            "ValueError: no prices",
         ]
         self.assertEqual([line for line in lines if line in wanted], wanted)
-        self.assertEqual(str(_failures.RemoteTraceback('  File "", line 0, in \n    KeyError: 1\n')), "\nKeyError: 1\n")
+        self.assertEqual(
+            str(_failures.RemoteTraceback('  File "", line 0, in \n    KeyError: 1\n')),
+            "\nKeyError: 1\n",
+        )
 
     def test_classes_that_cannot_be_imported(self):
         """They are caught by the classes from which they are derived, over any number of
         executions.
         """
+
         class Late(Declined):
             pass
 
@@ -232,7 +316,10 @@ class ErrorTest(unittest.TestCase):
             sent = _traceback.describe(exc, None)
             exc = _failures.rebuild(sent["type"], sent["message"], sent["exact"])
             self.assertTrue(isinstance(exc, Declined) and isinstance(exc, cf.ExecutionError))
-            self.assertEqual((exc.reason, type(exc).__name__, exc.error_type), ("late", "Late", _errors.type_name(Late("k", reason=""))))
+            self.assertEqual(
+                (exc.reason, type(exc).__name__, exc.error_type),
+                ("late", "Late", _errors.type_name(Late("k", reason=""))),
+            )
             self.assertFalse(any(name.startswith("_coflux_b") for name in vars(exc)))
 
     def test_causes(self):
@@ -255,7 +342,20 @@ class ErrorTest(unittest.TestCase):
             except RuntimeError as caught:
                 exc = caught
         text = _traceback.text(exc)
-        self.assertEqual([text.count(part) for part in ("in second", "in first", "KeyError: 'url'", '{}["url"]', "RuntimeError: no")], [1] * 5, text)
+        self.assertEqual(
+            [
+                text.count(part)
+                for part in (
+                    "in second",
+                    "in first",
+                    "KeyError: 'url'",
+                    '{}["url"]',
+                    "RuntimeError: no",
+                )
+            ],
+            [1] * 5,
+            text,
+        )
         self.assertLess(text.index("in second"), text.index("in first"))
         self.assertIn("in first", "".join(traceback.format_exception(exc)))
 
@@ -275,5 +375,7 @@ class ImportTest(unittest.TestCase):
             "heavy = {'re', 'typing', 'inspect', 'dataclasses', 'threading', 'functools', 'enum', 'datetime', 'asyncio', 'json'}\n"
             "print(*sorted(heavy & set(sys.modules)))"
         )
-        run = subprocess.run([sys.executable, "-S", "-c", code], capture_output=True, text=True, check=True)
+        run = subprocess.run(
+            [sys.executable, "-S", "-c", code], capture_output=True, text=True, check=True
+        )
         self.assertEqual(run.stdout.split(), [])

@@ -64,7 +64,7 @@ if pydantic is not None:
         content: Content
 
 
-class InstalledTest(unittest.TestCase):
+class ThirdPartyValuesTest(unittest.TestCase):
     def both(self, value, keyed=False):
         with tempfile.TemporaryDirectory() as directory:
             wire = _codec.serialize(value, directory, keyed=keyed)
@@ -74,18 +74,31 @@ class InstalledTest(unittest.TestCase):
     def test_models_arrive_as_they_are(self):
         job = Job(cents=5, lines=[Gift(count=1, text="x")], hidden=3, theName=4)
         job._private = 7
-        for value in (job, [job, job.lines[0]], Box[int](content=1), Box[Box[str]](content=Box[str](content="x")), Box[bytes](content=b"\xff"), Box[str](content="x" * 99999)):
+        for value in (
+            job,
+            [job, job.lines[0]],
+            Box[int](content=1),
+            Box[Box[str]](content=Box[str](content="x")),
+            Box[bytes](content=b"\xff"),
+            Box[str](content="x" * 99999),
+        ):
             for keyed in (False, True):
                 with self.subTest(value=value, keyed=keyed):
                     got = self.both(value, keyed)[1]
                     self.assertEqual((got, type(got), repr(got)), (value, type(value), repr(value)))
         got = self.both(job)[1]
-        self.assertEqual((got.password.get_secret_value(), got._private, got.model_fields_set), ("s3cret", 7, job.model_fields_set))
+        self.assertEqual(
+            (got.password.get_secret_value(), got._private, got.model_fields_set),
+            ("s3cret", 7, job.model_fields_set),
+        )
 
     @unittest.skipIf(pydantic is None, "pydantic is not installed")
     def test_people_read_models_as_json(self):
         wire = _codec.serialize(Order(lines=[Order.Line(count=2)]), "")
-        self.assertEqual(wire["value"], {"type": "dict", "items": ["lines", [{"type": "dict", "items": ["count", 2]}]]})
+        self.assertEqual(
+            wire["value"],
+            {"type": "dict", "items": ["lines", [{"type": "dict", "items": ["count", 2]}]]},
+        )
         self.assertIn("*****", str(_codec.serialize(Job(), "")["value"]))
 
     @unittest.skipIf(pydantic is None, "pydantic is not installed")
@@ -98,7 +111,12 @@ class InstalledTest(unittest.TestCase):
         )
         path = os.pathsep.join(sys.path)
         texts = {
-            subprocess.run([sys.executable, "-c", code], env={"PYTHONPATH": path, "PYTHONHASHSEED": seed}, stdout=subprocess.PIPE, check=True).stdout
+            subprocess.run(
+                [sys.executable, "-c", code],
+                env={"PYTHONPATH": path, "PYTHONHASHSEED": seed},
+                stdout=subprocess.PIPE,
+                check=True,
+            ).stdout
             for seed in "123"
         }
         self.assertEqual(len(texts), 1)
@@ -111,7 +129,10 @@ class InstalledTest(unittest.TestCase):
         import coflux as cf
 
         self.assertIsInstance(Order, cf.ModelSchema)
-        self.assertEqual(cf.Input[Order]("i")._decode({"type": "inline", "value": {"lines": []}}), Order(lines=[]))
+        self.assertEqual(
+            cf.Input[Order]("i")._decode({"type": "inline", "value": {"lines": []}}),
+            Order(lines=[]),
+        )
 
     @unittest.skipIf(pydantic is None, "pydantic is not installed")
     def test_decimals_of_models(self):
@@ -133,26 +154,44 @@ class InstalledTest(unittest.TestCase):
 
         flow.__annotations__ = {"bill": Bill, "day": int}
         price = {"properties": {"amount": {"title": "a decimal number"}}}
-        want = {"properties": {"total": {"title": "a decimal number"}, "price": price, "unitPrice": price}}
+        want = {
+            "properties": {
+                "total": {"title": "a decimal number"},
+                "price": price,
+                "unitPrice": price,
+            }
+        }
         self.assertEqual(_schemas.schemas(flow), {"bill": want, "day": {"type": "integer"}})
 
     @unittest.skipIf(pandas is None, "pandas is not installed")
-    def test_tables_arrive_as_they_are(self):
+    def test_dataframes_round_trip(self):
         days = pandas.date_range("2026-01-01", periods=2, freq="D")
-        table = pandas.DataFrame({"lists": [[1, 2], (3,)], "prices": [decimal.Decimal("1.1"), decimal.Decimal("2.25")]}, index=days)
+        table = pandas.DataFrame(
+            {"lists": [[1, 2], (3,)], "prices": [decimal.Decimal("1.1"), decimal.Decimal("2.25")]},
+            index=days,
+        )
         table.attrs["source"] = "x"
         references, got = self.both({"table": table})
         got = got["table"]
         pandas.testing.assert_frame_equal(got, table)
-        self.assertEqual((repr(list(got.lists)), repr(list(got.prices))), (repr(list(table.lists)), repr(list(table.prices))))
+        self.assertEqual(
+            (repr(list(got.lists)), repr(list(got.prices))),
+            (repr(list(table.lists)), repr(list(table.prices))),
+        )
         self.assertEqual((got.index.freq, got.attrs), (days.freq, table.attrs))
         self.assertEqual((references[0][1], references[0][4]), ("pickle", {"type": "DataFrame"}))
 
     @unittest.skipIf(pandas is None, "pandas is not installed")
-    def test_keys_of_tables(self):
+    def test_keys_of_dataframes(self):
         """A table that has travelled has the key that it had."""
         table = pandas.DataFrame({"a": [3, 1, 2], "b": ["x", None, "z"], "c": [[1], "x", 2.5]})
-        for value in (table, table[table.a > 1], table.sort_values("a"), table.set_index("b"), table.assign(d=table.a * 2)):
+        for value in (
+            table,
+            table[table.a > 1],
+            table.sort_values("a"),
+            table.set_index("b"),
+            table.assign(d=table.a * 2),
+        ):
             with tempfile.TemporaryDirectory() as directory:
                 contents = []
                 for _ in range(3):
@@ -161,12 +200,17 @@ class InstalledTest(unittest.TestCase):
                     value = _codec.deserialize(wire)
                 self.assertEqual(contents[1:], contents[:-1])
 
-    @unittest.skipIf(pandas is None or importlib.util.find_spec("pyarrow") is None, "pandas or pyarrow is not installed")
+    @unittest.skipIf(
+        pandas is None or importlib.util.find_spec("pyarrow") is None,
+        "pandas or pyarrow is not installed",
+    )
     def test_parquet_of_other_adapters(self):
         table = pandas.DataFrame({"a": [1, 2]})
         with tempfile.TemporaryDirectory() as directory:
             table.to_parquet(os.path.join(directory, "x"))
-            pandas.testing.assert_frame_equal(_fragments.decode("parquet", os.path.join(directory, "x"), {}), table)
+            pandas.testing.assert_frame_equal(
+                _fragments.decode("parquet", os.path.join(directory, "x"), {}), table
+            )
 
     @unittest.skipIf(pandas is None, "pandas is not installed")
     def test_numpy(self):

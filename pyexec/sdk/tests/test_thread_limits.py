@@ -25,17 +25,25 @@ print(openmp.omp_get_max_threads())
 """
 
 
-class ThreadsTest(unittest.TestCase):
+class ThreadLimitsTest(unittest.TestCase):
     def test_libraries_whose_files_are_gone(self):
         try:
             ctypes.CDLL("libgomp.so.1")
         except OSError:
             self.skipTest("this machine has no libgomp")
         [library] = [path for path in _clone.libraries() if "libgomp.so" in path][:1]
-        environment = {name: value for name, value in os.environ.items() if name != "OMP_NUM_THREADS"}
+        environment = {
+            name: value for name, value in os.environ.items() if name != "OMP_NUM_THREADS"
+        }
         for how in ("removed", "moved"):
             with self.subTest(how), tempfile.TemporaryDirectory() as folder:
                 os.mkdir(os.path.join(folder, "libs"))
                 copy = shutil.copy(library, os.path.join(folder, "libs", "libgomp.so.1"))
-                done = subprocess.run([sys.executable, "-c", CODE, copy, how], env=environment, capture_output=True, text=True, check=False)
+                done = subprocess.run(
+                    [sys.executable, "-c", CODE, copy, how],
+                    env=environment,
+                    capture_output=True,
+                    text=True,
+                    check=False,
+                )
                 self.assertEqual((done.stdout, done.stderr), ("2\n", ""))

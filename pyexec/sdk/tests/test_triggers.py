@@ -1,4 +1,4 @@
-"""What @workflow(on=...) declares, and what a look of a function sends."""
+"""What @workflow(on=...) declares, and what a poll of a function sends."""
 
 from __future__ import annotations
 
@@ -26,20 +26,41 @@ class Declaring(unittest.TestCase):
 
         plain = {"kind": "files", "what": ["/drop/*.csv"], "every": 10_000, "rest": 10_000}
         self.assertEqual(declared(new_files(Path("/drop") / "*.csv"), by_path), plain)
-        self.assertEqual(declared(new_files("/drop/*.csv"), by_path, requires={"gpu": True}), {**plain, "requires": {"gpu": ["true"]}})
         self.assertEqual(
-            declared(new_files("/drop/*.csv", node="n", batch=True), by_copy, requires={"gpu": True}),
+            declared(new_files("/drop/*.csv"), by_path, requires={"gpu": True}),
+            {**plain, "requires": {"gpu": ["true"]}},
+        )
+        self.assertEqual(
+            declared(
+                new_files("/drop/*.csv", node="n", batch=True), by_copy, requires={"gpu": True}
+            ),
             {**plain, "node": "n", "batch": -1, "copy": True},
         )
         self.assertEqual(
-            declared(new_files("s3://b/"), by_path, secrets=["AWS_REGION", "OTHER"]), {"kind": "files", "what": ["s3://b/"], "every": 10_000, "secrets": ["AWS_REGION"]}
+            declared(new_files("s3://b/"), by_path, secrets=["AWS_REGION", "OTHER"]),
+            {"kind": "files", "what": ["s3://b/"], "every": 10_000, "secrets": ["AWS_REGION"]},
         )
 
     def test_expect_follows_the_calendar_of_each_workflow(self) -> None:
-        source = new_files("/drop", exclude="done", identity="content", name="drop", expect="0 8 * * *")
-        plain = {"kind": "files", "what": ["/drop"], "every": 10_000, "rest": 10_000, "exclude": ["done"], "byContent": True, "name": "drop", "expect": "0 8 * * *"}
-        definition = workflow(on=source, timezone="Europe/Berlin", calendar="de")(takes_one).definition
-        self.assertEqual(definition["trigger"], {**plain, "timezone": "Europe/Berlin", "calendar": "de"})
+        source = new_files(
+            "/drop", exclude="done", identity="content", name="drop", expect="0 8 * * *"
+        )
+        plain = {
+            "kind": "files",
+            "what": ["/drop"],
+            "every": 10_000,
+            "rest": 10_000,
+            "exclude": ["done"],
+            "byContent": True,
+            "name": "drop",
+            "expect": "0 8 * * *",
+        }
+        definition = workflow(on=source, timezone="Europe/Berlin", calendar="de")(
+            takes_one
+        ).definition
+        self.assertEqual(
+            definition["trigger"], {**plain, "timezone": "Europe/Berlin", "calendar": "de"}
+        )
         self.assertNotIn("schedule", definition)
         self.assertEqual(declared(source, takes_one), plain)
 
@@ -47,7 +68,14 @@ class Declaring(unittest.TestCase):
         def after() -> None: ...
 
         found = declared(finished("a.b.load", "a.b/other", "near"), after)
-        self.assertEqual(found, {"kind": "finished", "what": ["a.b/load", "a.b/other", f"{__name__}/near"], "bare": True})
+        self.assertEqual(
+            found,
+            {
+                "kind": "finished",
+                "what": ["a.b/load", "a.b/other", f"{__name__}/near"],
+                "bare": True,
+            },
+        )
 
     def test_mistakes_get_a_sentence(self) -> None:
         def one(thing: Any) -> None: ...
@@ -79,7 +107,7 @@ class Declaring(unittest.TestCase):
 
 
 class Node:
-    """Stands for the context of a look, and keeps the state as a node does."""
+    """Stands for the context of a poll, and keeps the state as a node does."""
 
     def __init__(self, directory: str, fn: Any, **options: Any) -> None:
         self.directory = directory
@@ -87,7 +115,7 @@ class Node:
         self.checkpoints: dict[str, Any] = {}
         self.warnings: list[str] = []
 
-    def look(self) -> list[Any]:
+    def poll(self) -> list[Any]:
         self.found: list[Any] = []
         try:
             _poll.run(self, self.target)
@@ -114,7 +142,7 @@ class Node:
 def takes_one(thing: Any) -> None: ...
 
 
-class Looking(unittest.TestCase):
+class PollTest(unittest.TestCase):
     def node(self, fn: Any, **options: Any) -> Node:
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
@@ -128,7 +156,7 @@ class Looking(unittest.TestCase):
                 yield seen[-1].day
 
         node = self.node(days, batch=2)
-        self.assertEqual([node.look(), node.look()], [[[2, 3], [4]], [[5, 6], [7]]])
+        self.assertEqual([node.poll(), node.poll()], [[[2, 3], [4]], [[5, 6], [7]]])
 
     def test_without_state_new_is_what_was_not_there_before(self) -> None:
         answers = iter([["a", {"x": 1, "y": {2, 3}}, "a"], [{"y": {3, 2}, "x": 1}, "b"], ["a"]])
@@ -137,21 +165,23 @@ class Looking(unittest.TestCase):
             return next(answers)
 
         node = self.node(there)
-        self.assertEqual([node.look(), node.look(), node.look()], [["a", {"x": 1, "y": {2, 3}}], ["b"], ["a"]])
+        self.assertEqual(
+            [node.poll(), node.poll(), node.poll()], [["a", {"x": 1, "y": {2, 3}}], ["b"], ["a"]]
+        )
 
     def test_remember_bridges_an_empty_answer(self) -> None:
         answers = iter([["a"], [], ["a", "b"], [], [], ["a"]])
         node = self.node(lambda: next(answers), remember="1h")
-        self.assertEqual([node.look() for _ in range(4)], [["a"], [], ["b"], []])
+        self.assertEqual([node.poll() for _ in range(4)], [["a"], [], ["b"], []])
         with mock.patch("time.time_ns", return_value=time.time_ns() + 2 * 3600 * 10**9):
-            self.assertEqual([node.look(), node.look()], [[], ["a"]])
+            self.assertEqual([node.poll(), node.poll()], [[], ["a"]])
 
     def test_what_is_no_list_is_refused(self) -> None:
         for value in ("text", {"id": 1}, 7):
-            with self.subTest(value), self.assertRaisesRegex(TypeError, r"write \[thing\] for one"):
-                self.node(lambda state, value=value: value).look()
+            with self.subTest(value), self.assertRaisesRegex(TypeError, r"write \[event\] for one"):
+                self.node(lambda state, value=value: value).poll()
 
     def test_a_state_that_stays_is_mentioned(self) -> None:
         node = self.node(lambda state: [1])
-        self.assertEqual(node.look(), [1])
+        self.assertEqual(node.poll(), [1])
         self.assertIn("left its state as it was", node.warnings[0])

@@ -14,8 +14,14 @@ from typing import Any
 
 import test_sheets
 
-TRANSITIONAL = "http://schemas.openxmlformats.org/spreadsheetml/2006/main", "http://schemas.openxmlformats.org/officeDocument/2006/relationships"
-STRICT = "http://purl.oclc.org/ooxml/spreadsheetml/main", "http://purl.oclc.org/ooxml/officeDocument/relationships"
+TRANSITIONAL = (
+    "http://schemas.openxmlformats.org/spreadsheetml/2006/main",
+    "http://schemas.openxmlformats.org/officeDocument/2006/relationships",
+)
+STRICT = (
+    "http://purl.oclc.org/ooxml/spreadsheetml/main",
+    "http://purl.oclc.org/ooxml/officeDocument/relationships",
+)
 
 
 def row(number: int, *cells: str | float | None, hidden: bool = False) -> str:
@@ -23,7 +29,13 @@ def row(number: int, *cells: str | float | None, hidden: bool = False) -> str:
     xml = ""
     for letter, cell in zip("ABCD", cells):
         if cell is not None:
-            rest = f"><v>{cell}</v>" if not isinstance(cell, str) else cell if ">" in cell else f't="inlineStr"><is><t>{cell}</t></is>'
+            rest = (
+                f"><v>{cell}</v>"
+                if not isinstance(cell, str)
+                else cell
+                if ">" in cell
+                else f't="inlineStr"><is><t>{cell}</t></is>'
+            )
             xml += f'<c r="{letter}{number}" {rest}</c>'
     return f'<row r="{number}" hidden="{int(hidden)}">{xml}</row>'
 
@@ -39,19 +51,35 @@ def archive(parts: dict[str, str]) -> bytes:
     return saved.getvalue()
 
 
-def book(sheets: str | dict[str, str], merged: str = "", strings: str = "", extra: str = "", prolog: str = "", dialect: tuple[str, str] = TRANSITIONAL) -> bytes:
+def book(
+    sheets: str | dict[str, str],
+    merged: str = "",
+    strings: str = "",
+    extra: str = "",
+    prolog: str = "",
+    dialect: tuple[str, str] = TRANSITIONAL,
+) -> bytes:
     """Returns a workbook. Sheets whose names start with "old" are hidden."""
     sheets = {"Sheet1": sheets} if isinstance(sheets, str) else sheets
     main, relationships = dialect
-    entries = "".join(f'<sheet name="{name}" state="{"hidden" if name.startswith("old") else "visible"}" r:id="{name}"/>' for name in sheets)
-    links = "".join(f'<Relationship Id="{name}" Type="{relationships}/worksheet" Target="{name}.xml"/>' for name in sheets)
+    entries = "".join(
+        f'<sheet name="{name}" state="{"hidden" if name.startswith("old") else "visible"}" r:id="{name}"/>'
+        for name in sheets
+    )
+    links = "".join(
+        f'<Relationship Id="{name}" Type="{relationships}/worksheet" Target="{name}.xml"/>'
+        for name in sheets
+    )
     merges = "".join(f'<mergeCell ref="{cells}"/>' for cells in merged.split())
     return archive(
         {
             "xl/workbook.xml": f'<workbook xmlns="{main}" xmlns:r="{relationships}"><sheets>{entries}</sheets>{extra}</workbook>',
             "xl/_rels/workbook.xml.rels": f"<Relationships>{links}</Relationships>",
             "xl/sharedStrings.xml": f'{prolog}<sst xmlns="{main}">{strings}</sst>',
-            **{f"xl/{name}.xml": f'<worksheet xmlns="{main}"><sheetData>{rows}</sheetData><mergeCells>{merges}</mergeCells></worksheet>' for name, rows in sheets.items()},
+            **{
+                f"xl/{name}.xml": f'<worksheet xmlns="{main}"><sheetData>{rows}</sheetData><mergeCells>{merges}</mergeCells></worksheet>'
+                for name, rows in sheets.items()
+            },
         }
     )
 
@@ -62,48 +90,111 @@ class Workbooks(test_sheets.Case):
 
     def test_values_are_those_of_openpyxl(self) -> None:
         openpyxl: Any = importlib.import_module("openpyxl")
-        values = [2, 2.5, True, "007", datetime(2026, 12, 31), datetime(2026, 12, 31, 14, 30), time(14, 30), timedelta(hours=30), None]
+        values = [
+            2,
+            2.5,
+            True,
+            "007",
+            datetime(2026, 12, 31),
+            datetime(2026, 12, 31, 14, 30),
+            time(14, 30),
+            timedelta(hours=30),
+            None,
+        ]
         for epoch in (datetime(1899, 12, 30), datetime(1904, 1, 1)):
             made, saved = openpyxl.Workbook(), io.BytesIO()
             made.epoch, sheet = epoch, made.create_sheet("March")
-            for cells in [["Sales"], [], [None, "Name", "Amount"], *([None, " Süd ", value] for value in values)]:
+            for cells in [
+                ["Sales"],
+                [],
+                [None, "Name", "Amount"],
+                *([None, " Süd ", value] for value in values),
+            ]:
                 sheet.append(cells)
             made.save(saved)
-            self.assertEqual(repr(self.values(saved.getvalue())), repr([("Süd", value) for value in values]))
+            self.assertEqual(
+                repr(self.values(saved.getvalue())), repr([("Süd", value) for value in values])
+            )
 
     def test_choosing_the_sheet(self) -> None:
-        content = book({name: HEADINGS + row(2, name, 1) for name in ["old", "January", "February"]})
-        self.assertEqual(self.values(content, warns='Only the sheet "January" .* not "February" with'), [("January", 1)])
+        content = book(
+            {name: HEADINGS + row(2, name, 1) for name in ["old", "January", "February"]}
+        )
+        self.assertEqual(
+            self.values(content, warns='Only the sheet "January" .* not "February" with'),
+            [("January", 1)],
+        )
         self.assertEqual(self.values(content, sheet="february"), [("February", 1)])
         self.assertEqual(self.values(content, sheet="old"), [("old", 1)])
         self.refuses(content, 'no sheet "March", only "January" and "February"', sheet="March")
-        self.assertEqual(self.values(book({"old": HEADINGS + row(2, "old", 1), "new": HEADINGS + row(2, "new", 2)})), [("new", 2)])
+        self.assertEqual(
+            self.values(
+                book({"old": HEADINGS + row(2, "old", 1), "new": HEADINGS + row(2, "new", 2)})
+            ),
+            [("new", 2)],
+        )
         content = book({"old": HEADINGS + row(2, "a", 1), "Notes": row(1, "name")})
         self.refuses(content, 'only on the hidden sheet "old"')
-        self.refuses(content, r'\(sheet "Notes"\) has no column with the heading amount', sheet="Notes")
+        self.refuses(
+            content, r'\(sheet "Notes"\) has no column with the heading amount', sheet="Notes"
+        )
         self.assertEqual(self.values(content, hidden=True), [("a", 1)])
 
     def test_hidden_rows(self) -> None:
-        content = book(HEADINGS + row(2, "a", 1) + row(3, "b", 2, hidden=True) + row(4, hidden=True))
-        self.assertEqual(self.values(content, warns=r"Hidden or filtered rows .*\(row 3\)"), [("a", 1), ("b", 2)])
+        content = book(
+            HEADINGS + row(2, "a", 1) + row(3, "b", 2, hidden=True) + row(4, hidden=True)
+        )
+        self.assertEqual(
+            self.values(content, warns=r"Hidden or filtered rows .*\(row 3\)"), [("a", 1), ("b", 2)]
+        )
         self.assertEqual(self.values(content, hidden=True), [("a", 1), ("b", 2)])
         self.assertEqual(self.values(content, hidden=False), [("a", 1)])
 
     def test_formulas_and_errors(self) -> None:
-        for cell, sentence in [("><f>2*3</f><v/>", "formula without"), ('t="str"><f>A1</f>', "formula without"), ('t="e"><f>NA()</f><v>#N/A</v>', 'error "#N/A"')]:
-            self.refuses(book(HEADINGS + row(7, None, cell)), f"Row 7 of sales.xlsx has .*{sentence}.* in the column amount")
-            self.assertEqual(self.values(book(HEADINGS + row(2, "a", 1, cell) + row(3, "b", cell, hidden=True)), hidden=False), [("a", 1)])
-        self.assertEqual(self.values(book(HEADINGS + row(2, 't="str"><f>""</f><v></v>', "><f>2*3</f><v>6</v>") + row(3, "#N/A", 1))), [(None, 6), ("#N/A", 1)])
+        for cell, sentence in [
+            ("><f>2*3</f><v/>", "formula without"),
+            ('t="str"><f>A1</f>', "formula without"),
+            ('t="e"><f>NA()</f><v>#N/A</v>', 'error "#N/A"'),
+        ]:
+            self.refuses(
+                book(HEADINGS + row(7, None, cell)),
+                f"Row 7 of sales.xlsx has .*{sentence}.* in the column amount",
+            )
+            self.assertEqual(
+                self.values(
+                    book(HEADINGS + row(2, "a", 1, cell) + row(3, "b", cell, hidden=True)),
+                    hidden=False,
+                ),
+                [("a", 1)],
+            )
+        self.assertEqual(
+            self.values(
+                book(
+                    HEADINGS
+                    + row(2, 't="str"><f>""</f><v></v>', "><f>2*3</f><v>6</v>")
+                    + row(3, "#N/A", 1)
+                )
+            ),
+            [(None, 6), ("#N/A", 1)],
+        )
         self.refuses(book(row(1, "name", "><f>Z1</f>")), "heading amount, and row 1 has a formula")
         zero = HEADINGS + row(2, "a", "><f>2*3</f><v>0</v>")
         self.assertEqual(self.values(book(zero)), [("a", 0)])
         self.refuses(book(zero, extra='<calcPr fullCalcOnLoad="1"/>'), "formula without")
-        partly = book(zero + row(3, "b", "><f>2*3</f><v>6</v>"), extra='<calcPr fullCalcOnLoad="1"/>')
-        self.assertEqual(self.values(partly, warns=r"may not be calculated \(row 2\)"), [("a", 0), ("b", 6)])
+        partly = book(
+            zero + row(3, "b", "><f>2*3</f><v>6</v>"), extra='<calcPr fullCalcOnLoad="1"/>'
+        )
+        self.assertEqual(
+            self.values(partly, warns=r"may not be calculated \(row 2\)"), [("a", 0), ("b", 6)]
+        )
 
     def test_merged_cells(self) -> None:
         for rows, merged, wanted in [
-            (row(2, "Ann", 1) + row(3, None, 2) + row(4, "left over", 3) + row(5, None, 4), "A2:A4", [("Ann", 1), ("Ann", 2), ("Ann", 3), (None, 4)]),
+            (
+                row(2, "Ann", 1) + row(3, None, 2) + row(4, "left over", 3) + row(5, None, 4),
+                "A2:A4",
+                [("Ann", 1), ("Ann", 2), ("Ann", 3), (None, 4)],
+            ),
             (row(2, "Ann", 1) + row(4, "Joe", 2), "A2:A3 B2:B3", [("Ann", 1), ("Joe", 2)]),
             (row(2, "Ann", 1) + row(3, "Total", None, 9), "A3:B3", [("Ann", 1), ("Total", None)]),
             (row(2, "same"), "A2:B2", [("same", "same")]),
@@ -111,26 +202,62 @@ class Workbooks(test_sheets.Case):
         ]:
             with self.subTest(merged):
                 self.assertEqual(self.values(book(HEADINGS + rows, merged)), wanted)
-        self.assertEqual(self.values(book(HEADINGS + row(2, "a", 5) + row(3, "b"), "B2:B3"), warns="repeated in row 3"), [("a", 5), ("b", 5)])
+        self.assertEqual(
+            self.values(
+                book(HEADINGS + row(2, "a", 5) + row(3, "b"), "B2:B3"), warns="repeated in row 3"
+            ),
+            [("a", 5), ("b", 5)],
+        )
 
     def test_escapes_and_rich_text_in_both_dialects(self) -> None:
         strings = "<si><r><t>a_x000D_\n</t></r><r><t>_x005F_x0041_ x005F_</t></r><rPh><t>reading</t></rPh></si>"
-        rows = HEADINGS + row(2, 't="s"><v>0</v>', 1) + row(3, "_xD83D__xDE00_", 't="str"><f>A1</f><v>a_x0009_b</v>')
+        rows = (
+            HEADINGS
+            + row(2, 't="s"><v>0</v>', 1)
+            + row(3, "_xD83D__xDE00_", 't="str"><f>A1</f><v>a_x0009_b</v>')
+        )
         for dialect in (TRANSITIONAL, STRICT):
-            self.assertEqual(self.values(book(rows, strings=strings, dialect=dialect)), [("a\r\n_x0041_ x005F_", 1), ("😀", "a\tb")])
+            self.assertEqual(
+                self.values(book(rows, strings=strings, dialect=dialect)),
+                [("a\r\n_x0041_ x005F_", 1), ("😀", "a\tb")],
+            )
 
     def test_types(self) -> None:
-        content = book(row(1, "name", "amount", "due") + row(2, 4711, 0.1 + 0.2, 't="d"><v>2026-12-31T10:00:00</v>') + row(3, "b", "2,50", "1.2.2026"))
-        self.assertEqual(
-            self.values(content, "name", "amount", "due", types={"name": str, "amount": Decimal, "due": date}),
-            [("4711", Decimal("0.3"), date(2026, 12, 31)), ("b", Decimal("2.50"), date(2026, 2, 1))],
+        content = book(
+            row(1, "name", "amount", "due")
+            + row(2, 4711, 0.1 + 0.2, 't="d"><v>2026-12-31T10:00:00</v>')
+            + row(3, "b", "2,50", "1.2.2026")
         )
-        self.assertEqual(self.values(book(HEADINGS + row(2, "a", 1.234)), types={"amount": Decimal}), [("a", Decimal("1.234"))])
-        self.refuses(book(HEADINGS + row(2, "a", 1.5) + row(3, "b", "1.200")), "Row 3 .* can mean", types={"amount": float})
+        self.assertEqual(
+            self.values(
+                content,
+                "name",
+                "amount",
+                "due",
+                types={"name": str, "amount": Decimal, "due": date},
+            ),
+            [
+                ("4711", Decimal("0.3"), date(2026, 12, 31)),
+                ("b", Decimal("2.50"), date(2026, 2, 1)),
+            ],
+        )
+        self.assertEqual(
+            self.values(book(HEADINGS + row(2, "a", 1.234)), types={"amount": Decimal}),
+            [("a", Decimal("1.234"))],
+        )
+        self.refuses(
+            book(HEADINGS + row(2, "a", 1.5) + row(3, "b", "1.200")),
+            "Row 3 .* can mean",
+            types={"amount": float},
+        )
 
     def test_memory_follows_the_content(self) -> None:
         far = HEADINGS + row(2, "a", 1) + '<row r="1048576"><c r="XFD1048576" s="1"/></row>'
-        contents = [book(far), book(far, "C2:XFD1048576 A2:A1048576"), book(far, strings="<si><t>unused</t></si>" * 100_000)]
+        contents = [
+            book(far),
+            book(far, "C2:XFD1048576 A2:A1048576"),
+            book(far, strings="<si><t>unused</t></si>" * 100_000),
+        ]
         self.read(contents[0])  # imports openpyxl
         tracemalloc.start()
         self.addCleanup(tracemalloc.stop)
@@ -144,10 +271,26 @@ class Workbooks(test_sheets.Case):
             # Its size in the directory.
             struct.pack_into("<I", content, content.rindex(part) - 22, 300 << 20)
             self.refuses(bytes(content), "unpacks to 300 MiB, and the limit is 256 MiB")
-        self.refuses(book(row(1, 't="s"><v>0</v>'), strings="<si><t>&a;</t></si>", prolog='<!DOCTYPE sst [<!ENTITY a "name">]>'), "damaged", "name")
+        self.refuses(
+            book(
+                row(1, 't="s"><v>0</v>'),
+                strings="<si><t>&a;</t></si>",
+                prolog='<!DOCTYPE sst [<!ENTITY a "name">]>',
+            ),
+            "damaged",
+            "name",
+        )
 
     def test_other_archives(self) -> None:
         self.refuses(book(HEADINGS)[:-30], "damaged or incomplete")
         self.refuses(archive({"content.xml": ""}), "OpenDocument")
         self.refuses(archive({"sales.csv": ""}), "a ZIP archive")
-        self.refuses(archive({"_rels/.rels": '<a><Relationship Type="/officeDocument" Target="xl/workbook.bin"/></a>', "xl/workbook.bin": ""}), "xlsb")
+        self.refuses(
+            archive(
+                {
+                    "_rels/.rels": '<a><Relationship Type="/officeDocument" Target="xl/workbook.bin"/></a>',
+                    "xl/workbook.bin": "",
+                }
+            ),
+            "xlsb",
+        )

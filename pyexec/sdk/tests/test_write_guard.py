@@ -13,7 +13,7 @@ import warnings
 from coflux._runtime._write_guard import WriteGuard
 
 
-class DraftsTest(unittest.TestCase):
+class WriteGuardTest(unittest.TestCase):
     def setUp(self):
         folder = tempfile.TemporaryDirectory()
         self.addCleanup(folder.cleanup)
@@ -27,7 +27,9 @@ class DraftsTest(unittest.TestCase):
             out = open(self.path, mode)
             out.write(b"x" if "b" in mode else "x")
             out.flush()
-            self.assertEqual((out.name, [*self.drafts.written.values()]), (self.path, [str(self.path)]))
+            self.assertEqual(
+                (out.name, [*self.drafts.written.values()]), (self.path, [str(self.path)])
+            )
             self.drafts.end()
             out.close()
             self.assertEqual(self.path.read_text(), "yesterday", mode)
@@ -38,7 +40,10 @@ class DraftsTest(unittest.TestCase):
             out.write(b"new")
             out.flush()
             memory = mmap.mmap(out.fileno(), 0)
-        self.assertEqual((self.path.read_text(), [*self.drafts.written.values()]), ("yesterday", [str(self.path)]))
+        self.assertEqual(
+            (self.path.read_text(), [*self.drafts.written.values()]),
+            ("yesterday", [str(self.path)]),
+        )
         memory.close()
 
     def test_a_file_that_is_closed_has_what_was_written(self):
@@ -65,7 +70,9 @@ class DraftsTest(unittest.TestCase):
             self.assertTrue(other.exists())
             more.write(", today")
             null.write("x")
-        self.assertEqual((self.path.read_text(), self.drafts.written, new.closed), ("yesterday, today", {}, True))
+        self.assertEqual(
+            (self.path.read_text(), self.drafts.written, new.closed), ("yesterday, today", {}, True)
+        )
         for wrong in ({"mode": "wx"}, {"mode": "wb", "encoding": "utf-8"}):
             with self.assertRaises(ValueError):
                 open(self.path, **wrong)

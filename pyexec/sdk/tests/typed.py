@@ -14,7 +14,9 @@ def add(a: int, b: int = 2) -> int:
     return a + b
 
 
-@cf.workflow(requires={"gpu": True, "zone": ["a", "b"]}, durable=True, priority=8, rate={"api": "10/m"})
+@cf.workflow(
+    requires={"gpu": True, "zone": ["a", "b"]}, durable=True, priority=8, rate={"api": "10/m"}
+)
 async def later(text: str) -> list[str]:
     return [text]
 

@@ -59,15 +59,25 @@ class Client:
         if not given:
             current = (logins.get("contexts") or {}).get(logins.get("current")) or {}
             given, *others = _credentials.nodes_of(current) or ["localhost:7777"]
-        addresses = [each.strip() for each in (given.split(",") if isinstance(given, str) else given)]
+        addresses = [
+            each.strip() for each in (given.split(",") if isinstance(given, str) else given)
+        ]
         nodes = [parse(each, settings.get("secure")) for each in addresses]
         headers = {}
-        token = token or settings.get("token") or _credentials.login_at(logins, str(nodes[0]), "://" in addresses[0]).get("token")
+        token = (
+            token
+            or settings.get("token")
+            or _credentials.login_at(logins, str(nodes[0]), "://" in addresses[0]).get("token")
+        )
         mesh = _credentials.mesh_of(token or "")
         if mesh and settings.get("secure") is None:
             # A mesh that needs a token uses HTTPS, except on loopback.
             nodes = [
-                node if "://" in each or _credentials.is_loopback(node.host) else node._replace(scheme="https")
+                (
+                    node
+                    if "://" in each or _credentials.is_loopback(node.host)
+                    else node._replace(scheme="https")
+                )
                 for each, node in zip(addresses, nodes)
             ]
         project = project or settings.get("project")
@@ -79,7 +89,12 @@ class Client:
         if project:
             headers["X-Project"] = project
         self._mesh = Mesh(nodes, headers, patience, mesh, map(parse, others))
-        self._workspace = workspace or settings.get("workspace") or _credentials.workspace_of(logins, token) or "default"
+        self._workspace = (
+            workspace
+            or settings.get("workspace")
+            or _credentials.workspace_of(logins, token)
+            or "default"
+        )
         self._workspace_id = ""
         self._key: str | None = None
         self._priority: int | None = None
@@ -110,7 +125,10 @@ class Client:
         if isinstance(workflow, Target):
             module, name, options = workflow.module, workflow.name, _options(workflow)
             if module == "__main__":
-                raise ValueError(f"{name} is defined in this program, where no node finds it: put it into a module that nodes serve")
+                raise ValueError(
+                    f"{name} is defined in this program, where no node finds it: put it into a"
+                    " module that nodes serve"
+                )
             args, kwargs = tuple(workflow.parameters.pack(name, args, kwargs)), {}
         elif isinstance(workflow, str) and "/" in workflow:
             module, _, name = workflow.rpartition("/")
@@ -125,20 +143,28 @@ class Client:
         if any(map(_values.names_path, (*args, *kwargs.values()))):
             schemas = self._schemas(workspace, module, name)
             args = (*map(_values.with_files, args, schemas.values()), *args[len(schemas) :])
-            kwargs = {key: _values.with_files(value, schemas.get(key, {})) for key, value in kwargs.items()}
+            kwargs = {
+                key: _values.with_files(value, schemas.get(key, {}))
+                for key, value in kwargs.items()
+            }
         body = {
             **options,
             "workspaceId": workspace,
             "module": module,
             "target": name,
             "arguments": [_values.send(self._mesh, workspace, value, source) for value in args],
-            "namedArguments": {key: _values.send(self._mesh, workspace, value, source) for key, value in kwargs.items()},
+            "namedArguments": {
+                key: _values.send(self._mesh, workspace, value, source)
+                for key, value in kwargs.items()
+            },
             "idempotencyKey": self._key,
         }
         return Run(self, self._post_once("/api/submit_workflow", body)["runId"])
 
     @overload
-    async def asubmit(self, workflow: Target[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Run[T]: ...
+    async def asubmit(
+        self, workflow: Target[P, T], /, *args: P.args, **kwargs: P.kwargs
+    ) -> Run[T]: ...
     @overload
     async def asubmit(self, workflow: str, /, *args: Any, **kwargs: Any) -> Run[Any]: ...
 
@@ -177,7 +203,9 @@ class Client:
         labels: a name and a value each, as for label().
         """
         client = copy.copy(self)
-        client._labels = {name: text for name, text in {**self._labels, **encode_labels(labels)}.items() if text}
+        client._labels = {
+            name: text for name, text in {**self._labels, **encode_labels(labels)}.items() if text
+        }
         return client
 
     def run(self, run_id: str) -> Run[Any]:
@@ -187,7 +215,13 @@ class Client:
         """
         return Run(self, run_id)
 
-    def costs(self, by: str = "workflow", *, since: str | datetime.timedelta | datetime.date | None = None, workflow: str | None = None) -> list[_costs.Cost]:
+    def costs(
+        self,
+        by: str = "workflow",
+        *,
+        since: str | datetime.timedelta | datetime.date | None = None,
+        workflow: str | None = None,
+    ) -> list[_costs.Cost]:
         """Returns the resource usage of runs, sorted by CPU time, highest first.
 
         by: what to group by: "workflow", "task", "run", "person", "node", "label", or "label:NAME"
@@ -196,15 +230,26 @@ class Client:
             the last 30 days.
         workflow: only runs of this workflow, by name or as "module/name".
         """
-        return _cost_report.ask(self, by, since=None if since is None else _cost_report.milliseconds(since), workflow=workflow)
+        return _cost_report.ask(
+            self,
+            by,
+            since=None if since is None else _cost_report.milliseconds(since),
+            workflow=workflow,
+        )
 
     def _schemas(self, workspace: str, module: str, name: str) -> dict[str, dict[str, Any]]:
         """Returns the schemas of a workflow's parameters, in order."""
         try:
-            found = self._ask("GET", urllib.parse.quote(f"/topics/workspaces/{workspace}/workflows/{module}/{name}"))
+            found = self._ask(
+                "GET",
+                urllib.parse.quote(f"/topics/workspaces/{workspace}/workflows/{module}/{name}"),
+            )
         except LookupError:
             return {}  # the submission will report the error
-        return {parameter["name"]: parameter.get("schema") or {} for parameter in found["parameters"] or ()}
+        return {
+            parameter["name"]: parameter.get("schema") or {}
+            for parameter in found["parameters"] or ()
+        }
 
     def _ask(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
         """Calls Mesh.ask, and converts API errors to built-in exceptions."""
@@ -215,10 +260,14 @@ class Client:
             self._workspace_id = ""
             kind: type[Exception] = RuntimeError
             if refusal.code == "no_quorum":
-                raise ConnectionError(f"{refusal.message}: a majority must be up; 'coflux nodes' shows who is missing") from refusal
+                raise ConnectionError(
+                    f"{refusal.message}: a majority must be up; 'coflux nodes' shows who is missing"
+                ) from refusal
             if refusal.code == "not_found":
                 kind = LookupError
-            elif isinstance(refusal.details, dict) and any("rguments" in field for field in refusal.details):
+            elif isinstance(refusal.details, dict) and any(
+                "rguments" in field for field in refusal.details
+            ):
                 kind = TypeError
             raise kind(str(refusal)) from refusal
 
@@ -229,7 +278,11 @@ class Client:
             return self._ask("POST", path, body)
         except RuntimeError as exc:
             refusal = exc.__cause__
-            if not isinstance(refusal, Refusal) or refusal.code != "expired" or not isinstance(refusal.details, dict):
+            if (
+                not isinstance(refusal, Refusal)
+                or refusal.code != "expired"
+                or not isinstance(refusal.details, dict)
+            ):
                 raise
             # A fresh id expired, so the clocks differ. Nothing was executed; retry with the mesh's
             # time.
@@ -243,7 +296,9 @@ class Client:
             found = self._existing_workspace()
             if not found and create:
                 try:
-                    found = self._post_once("/api/create_workspace", {"name": self._workspace})["id"]
+                    found = self._post_once("/api/create_workspace", {"name": self._workspace})[
+                        "id"
+                    ]
                 except RuntimeError:
                     found = self._existing_workspace()  # another client may have been faster
                     if not found:
@@ -256,10 +311,23 @@ class Client:
 
     def _existing_workspace(self) -> str:
         known = self._ask("GET", "/topics/workspaces")
-        return next((key for key, found in known.items() if found["name"] == self._workspace and found["state"] != "archived"), "")
+        return next(
+            (
+                key
+                for key, found in known.items()
+                if found["name"] == self._workspace and found["state"] != "archived"
+            ),
+            "",
+        )
 
-    def _run_statuses(self, runs: Sequence[str], wait: float = 0, call: Call | None = None) -> dict[str, Any]:
-        body = {"workspaceId": self._find_workspace(), "runIds": runs, "timeoutMs": int(wait * 1000)}
+    def _run_statuses(
+        self, runs: Sequence[str], wait: float = 0, call: Call | None = None
+    ) -> dict[str, Any]:
+        body = {
+            "workspaceId": self._find_workspace(),
+            "runIds": runs,
+            "timeoutMs": int(wait * 1000),
+        }
         return self._ask("POST", "/api/await_runs", body, wait=wait, call=call)["runs"]  # type: ignore[no-any-return]
 
 
@@ -268,8 +336,9 @@ def _options(workflow: Target[..., Any]) -> dict[str, object]:
     options: dict[str, Any] = dict.fromkeys(workflow.changed)  # None turns one off
     for name, value in workflow.wire().items():
         if workflow.stub or name in workflow.changed:
-            inner = name in ("cache", "defer", "retries")
-            options[_camel(name)] = {_camel(key): part for key, part in value.items()} if inner else value  # type: ignore[attr-defined]
+            if name in ("cache", "defer", "retries"):
+                value = {_camel(key): part for key, part in value.items()}  # type: ignore[attr-defined]
+            options[_camel(name)] = value
     return options
 
 
@@ -293,13 +362,20 @@ def _settings() -> dict[str, Any]:
         try:
             import tomllib  # type: ignore[import-not-found,unused-ignore]
         except ImportError:
-            warnings.warn(f"{path} is not read: that needs Python 3.11. Use COFLUX_HOST and the other variables", stacklevel=3)
+            warnings.warn(
+                f"{path} is not read: that needs Python 3.11. Use COFLUX_HOST and the other"
+                " variables",
+                stacklevel=3,
+            )
         else:
             with open(path, "rb") as file:
                 settings = tomllib.loads(file.read().decode("utf-8-sig"))
             for name in settings:
                 if name.lower() not in _SETTINGS:
-                    raise ValueError(f"{path} has the unknown key {name!r}: the keys are {', '.join(_SETTINGS[:9])}")
+                    raise ValueError(
+                        f"{path} has the unknown key {name!r}: the keys are"
+                        f" {', '.join(_SETTINGS[:9])}"
+                    )
             settings = {name.lower(): value for name, value in settings.items()}
     for name in ("host", "workspace", "project", "token", "secure"):
         if os.environ.get(f"COFLUX_{name.upper()}"):
@@ -314,4 +390,6 @@ def _settings() -> dict[str, Any]:
 
 def _ulid(milliseconds: int) -> str:
     number = milliseconds << 80 | int.from_bytes(os.urandom(10), "big")
-    return "".join("0123456789ABCDEFGHJKMNPQRSTVWXYZ"[number >> shift & 31] for shift in range(125, -1, -5))
+    return "".join(
+        "0123456789ABCDEFGHJKMNPQRSTVWXYZ"[number >> shift & 31] for shift in range(125, -1, -5)
+    )

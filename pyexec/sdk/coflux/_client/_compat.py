@@ -38,7 +38,9 @@ class Unsupported(Exception):
         return {
             "error": "upgrade_needed",
             "message": message,
-            "hint": "upgrade that node, use a node that is already upgraded, or leave the option out",
+            "hint": (
+                "upgrade that node, use a node that is already upgraded, or leave the option out"
+            ),
             "details": {"unsupportedFields": ",".join(self.fields)},
         }
 
@@ -49,9 +51,15 @@ def required(method: str, path: str, body: Any) -> dict[str, str]:
     request = f"{method} {path}".split("/")
     for route, fields in ADDED.items():
         pattern = route.split("/")
-        if len(pattern) == len(request) and all(a == b or a.startswith("{") for a, b in zip(pattern, request)):
+        if len(pattern) == len(request) and all(
+            a == b or a.startswith("{") for a, b in zip(pattern, request)
+        ):
             parameters = urllib.parse.parse_qs(query)  # omits empty ones
-            return {name: probe for name, probe in fields.items() if (name[1:] in parameters if name[0] == "?" else _is_set(body, name))}
+            return {
+                name: probe
+                for name, probe in fields.items()
+                if (name[1:] in parameters if name[0] == "?" else _is_set(body, name))
+            }
     return {}
 
 
@@ -62,11 +70,22 @@ def _is_set(value: Any, path: str) -> bool:
     key, _, rest = path.partition(".")
     if key != "*":
         return isinstance(value, Mapping) and _is_set(value.get(key), rest)
-    elements = value.values() if isinstance(value, Mapping) else value if isinstance(value, (list, tuple)) else ()
+    elements = (
+        value.values()
+        if isinstance(value, Mapping)
+        else value
+        if isinstance(value, (list, tuple))
+        else ()
+    )
     return any(_is_set(element, rest) for element in elements)
 
 
-def send(request: Callable[[str], Response], get: Callable[[str, str], Response], path: str, fields: Mapping[str, str]) -> Response:
+def send(
+    request: Callable[[str], Response],
+    get: Callable[[str, str], Response],
+    path: str,
+    fields: Mapping[str, str],
+) -> Response:
     """Sends a request, or raises Unsupported if the node does not support one of the fields.
 
     request(version) sends it with that X-API-Version, and get(path, version) sends a GET to the

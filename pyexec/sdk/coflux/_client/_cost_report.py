@@ -16,14 +16,29 @@ _ALL_ROWS = 2**31 - 1
 
 
 def ask(client: Client, by: str, **selection: Any) -> list[Cost]:
-    query = {"workspaceId": client._find_workspace(), "by": by, "limit": _ALL_ROWS, **{name: value for name, value in selection.items() if value}}
+    query = {
+        "workspaceId": client._find_workspace(),
+        "by": by,
+        "limit": _ALL_ROWS,
+        **{name: value for name, value in selection.items() if value},
+    }
     return [
         Cost(
-            row["name"], row["runs"], row["attempts"], row["outOfMemory"], row["cpuMs"] / 1000, row["memoryMedian"], row["memoryHighest"],
-            row["exact"], row["memoryTrend"], row["memoryMiBSeconds"], row["readBytes"], row["writtenBytes"],
+            row["name"],
+            row["runs"],
+            row["attempts"],
+            row["outOfMemory"],
+            row["cpuMs"] / 1000,
+            row["memoryMedian"],
+            row["memoryHighest"],
+            row["exact"],
+            row["memoryTrend"],
+            row["memoryMiBSeconds"],
+            row["readBytes"],
+            row["writtenBytes"],
         )
         for row in client._ask("GET", f"/api/costs?{urllib.parse.urlencode(query)}")["rows"]
-    ]  # fmt: skip
+    ]
 
 
 def milliseconds(since: str | datetime.timedelta | datetime.date) -> int:
@@ -33,7 +48,9 @@ def milliseconds(since: str | datetime.timedelta | datetime.date) -> int:
     if isinstance(since, datetime.timedelta):
         since = datetime.datetime.now(datetime.timezone.utc) - since
     if not isinstance(since, datetime.date):
-        raise TypeError(f"since must be a string such as '7d', a timedelta, a date or a datetime, not {since!r}")
+        raise TypeError(
+            f"since must be a string such as '7d', a timedelta, a date or a datetime, not {since!r}"
+        )
     if not isinstance(since, datetime.datetime):
         since = datetime.datetime.combine(since, datetime.time())
     return max(1, int(since.timestamp() * 1000))

@@ -33,7 +33,9 @@ def logins() -> Mapping[str, Any]:
 
 def nodes_of(login: Mapping[str, Any]) -> list[str]:
     """Returns the URLs of a login's nodes, the one that last responded first."""
-    return list(dict.fromkeys([*(login.get("nodes") or []), *([login["url"]] if login.get("url") else [])]))
+    return list(
+        dict.fromkeys([*(login.get("nodes") or []), *([login["url"]] if login.get("url") else [])])
+    )
 
 
 def login_at(found: Mapping[str, Any], node: str, scheme_given: bool) -> Mapping[str, Any]:
@@ -49,7 +51,12 @@ def login_at(found: Mapping[str, Any], node: str, scheme_given: bool) -> Mapping
     for name in [found.get("current"), *sorted(saved)]:
         login = saved.get(name) or {}
         for other in login.get("nodes") or []:
-            if other == node or not scheme_given and not local and other.partition("://")[2] == address:
+            if (
+                other == node
+                or not scheme_given
+                and not local
+                and other.partition("://")[2] == address
+            ):
                 return login
     return {}
 
@@ -57,11 +64,15 @@ def login_at(found: Mapping[str, Any], node: str, scheme_given: bool) -> Mapping
 def workspace_of(found: Mapping[str, Any], token: str | None) -> str:
     """Returns the only workspace of a saved token, or "" if it is valid for several."""
     saved = (found.get("contexts") or {}).values()
-    return next((login.get("workspace") or "" for login in saved if token and login.get("token") == token), "")
+    return next(
+        (login.get("workspace") or "" for login in saved if token and login.get("token") == token),
+        "",
+    )
 
 
 def mesh_of(token: str) -> bytes:
-    """Returns the prefix of the SHA-256 of the mesh's CA certificate, or b"" if the token has none.
+    """Returns the prefix of the SHA-256 of the mesh's CA certificate, or b"" if the
+    token has none.
     """
     try:
         raw = base64.urlsafe_b64decode(token[len(PREFIX) :])
@@ -77,7 +88,10 @@ def is_loopback(host: str) -> bool:
         return host == "localhost" or host.endswith(".localhost")
 
 
-def context(mesh: bytes, connect: Callable[[str, ssl.SSLContext], tuple[HTTPConnection, str, dict[str, str]]]) -> tuple[ssl.SSLContext, bool]:
+def context(
+    mesh: bytes,
+    connect: Callable[[str, ssl.SSLContext], tuple[HTTPConnection, str, dict[str, str]]],
+) -> tuple[ssl.SSLContext, bool]:
     """Returns the TLS context for a server, and whether the server belongs to the mesh.
 
     connect returns an unopened connection, the path to request and the headers. No secret is sent

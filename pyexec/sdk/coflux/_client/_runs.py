@@ -57,7 +57,9 @@ class Run(concurrent.futures.Future[T]):
         outcome: Any = self._outcome(super().result, timeout)
         with self._decoding:
             if not self._decoded:
-                self._decoded.append(_values.receive(self._client._mesh, outcome, self._client._find_workspace()))
+                self._decoded.append(
+                    _values.receive(self._client._mesh, outcome, self._client._find_workspace())
+                )
         return self._decoded[0]
 
     def exception(self, timeout: float | None = None) -> BaseException | None:
@@ -74,7 +76,9 @@ class Run(concurrent.futures.Future[T]):
         except concurrent.futures.TimeoutError:
             if self.done():
                 raise  # raised by the workflow itself
-            raise TimeoutError(f"run {self.id} has not finished after {timeout} seconds; it is still running") from None
+            raise TimeoutError(
+                f"run {self.id} has not finished after {timeout} seconds; it is still running"
+            ) from None
 
     def __await__(self) -> Generator[Any, None, T]:
         return self._awaited().__await__()
@@ -105,7 +109,9 @@ class Run(concurrent.futures.Future[T]):
         """
         if getattr(fn, "__module__", "") == "asyncio.tasks":
             # It would be called in the wrong thread, and asyncio.wait would never return.
-            raise TypeError("asyncio.wait takes tasks: give it asyncio.ensure_future(run) for each run")
+            raise TypeError(
+                "asyncio.wait takes tasks: give it asyncio.ensure_future(run) for each run"
+            )
         self._client._watch.keep(self)
         super().add_done_callback(fn)
 
@@ -145,9 +151,16 @@ class Run(concurrent.futures.Future[T]):
         while True:
             page = self._client._ask("GET", f"/logs?{urllib.parse.urlencode(query)}")
             for entry in page["logs"]:
-                values = {key: _codec.decode(value.get("data", "..."), []) for key, value in entry["values"].items()}
+                values = {
+                    key: _codec.decode(value.get("data", "..."), [])
+                    for key, value in entry["values"].items()
+                }
                 template = entry["template"] or ""
-                others = [f"{key}={value}" for key, value in values.items() if f"{{{key}}}" not in template]
+                others = [
+                    f"{key}={value}"
+                    for key, value in values.items()
+                    if f"{{{key}}}" not in template
+                ]
                 lines.append(" ".join([_local.fill_template(template, values), *others]).strip())
             if not page["cursor"]:
                 return lines
@@ -194,7 +207,9 @@ class RunPoller:
                 return
             self._runs.add(run)
             if self._thread is None:
-                self._thread = threading.Thread(target=self._wait, name="coflux-client", daemon=True)
+                self._thread = threading.Thread(
+                    target=self._wait, name="coflux-client", daemon=True
+                )
                 self._thread.start()
             self._call.end()  # restart the poll to include this run
 
@@ -235,7 +250,9 @@ class RunPoller:
         for first in range(0, len(ids), MAX_RUNS_PER_POLL):
             some = ids[first : first + MAX_RUNS_PER_POLL]
             if blocking:
-                found = self._client._run_statuses(some, POLL_TIMEOUT if len(ids) <= MAX_RUNS_PER_POLL else 0.1, self._call)
+                found = self._client._run_statuses(
+                    some, POLL_TIMEOUT if len(ids) <= MAX_RUNS_PER_POLL else 0.1, self._call
+                )
             else:
                 found = self._client._run_statuses(some)
             self._update(found, runs)

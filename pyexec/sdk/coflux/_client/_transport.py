@@ -93,8 +93,18 @@ def parse(address: str, secure: bool | None = None) -> Node:
         host, port = parts.hostname, parts.port
     except ValueError:
         host, port = None, None
-    if scheme not in ("http", "https") or not host or parts.path.strip("/") and not found or parts.query or parts.username or " " in address:
-        raise ValueError(f"{address!r} is not the address of a node: write http://NAME:PORT or NAME:PORT")
+    if (
+        scheme not in ("http", "https")
+        or not host
+        or parts.path.strip("/")
+        and not found
+        or parts.query
+        or parts.username
+        or " " in address
+    ):
+        raise ValueError(
+            f"{address!r} is not the address of a node: write http://NAME:PORT or NAME:PORT"
+        )
     path = parts.path.rstrip("/")
     return Node(scheme, host, port or (443 if scheme == "https" else 80 if path else 7777), path)
 
@@ -118,7 +128,12 @@ class Mesh:
     """Sends requests to the node that responded last, and fails over to the others."""
 
     def __init__(
-        self, nodes: Iterable[Node], headers: Mapping[str, str], retry_timeout: float, mesh: bytes = b"", others: Iterable[Node] = ()
+        self,
+        nodes: Iterable[Node],
+        headers: Mapping[str, str],
+        retry_timeout: float,
+        mesh: bytes = b"",
+        others: Iterable[Node] = (),
     ) -> None:
         self._given = list(nodes)
         self._mesh = mesh  # the CA fingerprint from the token
@@ -163,12 +178,16 @@ class Mesh:
             failures = []
             for node in list(self._nodes):
                 attempt = call or Call()
-                send = functools.partial(self._once, node, method, path, data, file, to, wait, attempt)
+                send = functools.partial(
+                    self._once, node, method, path, data, file, to, wait, attempt
+                )
                 probe = functools.partial(self._probe, node, attempt)
                 try:
                     status, _, reply = _compat.send(send, probe, path, required)
                 except _compat.Unsupported as exc:
-                    raise Refusal(409, exc.document(str(node), undecided and method != "GET")) from None
+                    raise Refusal(
+                        409, exc.document(str(node), undecided and method != "GET")
+                    ) from None
                 except (OSError, http.client.HTTPException) as exc:
                     if attempt.ended:
                         raise Aborted from None
@@ -189,23 +208,43 @@ class Mesh:
                 undecided = undecided or status in (502, 504) or refusal.code == "no_quorum"
                 if wait:
                     last_response = time.monotonic()
-            if time.monotonic() - last_response > (retry_timeout if self._reached else min(FIRST_CONTACT_TIMEOUT, retry_timeout)):
-                hint = "" if self._reached else ": is a node running there? COFLUX_HOST or the client's address names another"
-                raise refusal or ConnectionError(f"no node of the mesh answers; tried {', '.join(failures)}{hint}")
+            if time.monotonic() - last_response > (
+                retry_timeout if self._reached else min(FIRST_CONTACT_TIMEOUT, retry_timeout)
+            ):
+                hint = (
+                    ""
+                    if self._reached
+                    else (
+                        ": is a node running there? COFLUX_HOST or the client's address names"
+                        " another"
+                    )
+                )
+                raise refusal or ConnectionError(
+                    f"no node of the mesh answers; tried {', '.join(failures)}{hint}"
+                )
             time.sleep(pause)
             pause = min(2 * pause, 1.0)
 
     def discover_nodes(self) -> None:
         """Fetches the list of nodes, unless that was done recently."""
         secure = any(node.scheme == "https" for node in self._given)
-        if self._discovered_at and time.monotonic() - self._discovered_at < DISCOVERY_INTERVAL or secure and self._pinned is None:
+        if (
+            self._discovered_at
+            and time.monotonic() - self._discovered_at < DISCOVERY_INTERVAL
+            or secure
+            and self._pinned is None
+        ):
             return  # behind a TLS proxy, only the given URL is safe
         self._discovered_at = time.monotonic()
         try:
             known = self.ask("GET", "/api/nodes", retry_timeout=0)["nodes"]
         except (OSError, Refusal):
             return  # keep the known nodes
-        found = [parse(node["http"], secure) for node in known if node["http"] and node["state"] != "gone" and node["role"] != "other mesh"]
+        found = [
+            parse(node["http"], secure)
+            for node in known
+            if node["http"] and node["state"] != "gone" and node["role"] != "other mesh"
+        ]
         with self._lock:
             self._nodes = list(dict.fromkeys([self._nodes[0], *found, *self._given]))
 
@@ -222,7 +261,9 @@ class Mesh:
             if self._pinned is not None and node not in self._given:
                 return self._pinned
 
-            def connect(path: str, context: ssl.SSLContext) -> tuple[http.client.HTTPConnection, str, dict[str, str]]:
+            def connect(
+                path: str, context: ssl.SSLContext
+            ) -> tuple[http.client.HTTPConnection, str, dict[str, str]]:
                 headers: dict[str, str] = {}
                 return *_connection(node, path, headers, context), headers
 
@@ -236,7 +277,16 @@ class Mesh:
         return self._once(node, "GET", path, None, "", "", 0, call, version)
 
     def _once(
-        self, node: Node, method: str, path: str, data: bytes | None, file: str, to: str, wait: float, call: Call, version: str
+        self,
+        node: Node,
+        method: str,
+        path: str,
+        data: bytes | None,
+        file: str,
+        to: str,
+        wait: float,
+        call: Call,
+        version: str,
     ) -> _compat.Response:
         headers = {"X-API-Version": version, **self._headers}
         if data is not None:
@@ -297,7 +347,10 @@ def _reason(exc: Exception) -> str:
     if isinstance(exc, TimeoutError):
         return "no answer in time"
     if hasattr(exc, "verify_message"):
-        return f"its certificate is neither that of the mesh which the token is for, nor one that this machine trusts: {exc.verify_message}"
+        return (
+            "its certificate is neither that of the mesh which the token is for, nor one that this"
+            f" machine trusts: {exc.verify_message}"
+        )
     return getattr(exc, "strerror", None) or str(exc) or type(exc).__name__
 
 
@@ -307,4 +360,8 @@ def _document(reply: bytes) -> dict[str, Any]:
         found = _json.loads(reply)
     except ValueError:
         found = None
-    return found if isinstance(found, dict) else {"message": f"not an answer of a node: {reply[:200].decode(errors='replace')}"}
+    return (
+        found
+        if isinstance(found, dict)
+        else {"message": f"not an answer of a node: {reply[:200].decode(errors='replace')}"}
+    )

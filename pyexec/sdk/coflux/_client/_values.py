@@ -37,11 +37,16 @@ def send(mesh: Mesh, workspace: str, value: object, source: str) -> list[str]:
     keep = functools.cache(lambda path: _upload_file(mesh, workspace, path))
     with tempfile.TemporaryDirectory(prefix="coflux-") as directory, _files.uploading(keep):
         wire = _codec.serialize(value, directory, source=source, keyed=True, canonical=True)
-        document: dict[str, object] = {"exact": wire.get("exact", ""), "cacheKey": wire.get("key", "")}
+        document: dict[str, object] = {
+            "exact": wire.get("exact", ""),
+            "cacheKey": wire.get("key", ""),
+        }
         if "canonical" in wire:
             document["canonicalKey"] = wire["canonical"]
         if wire["type"] == "file":
-            document.update(key=_upload(mesh, str(wire["path"])), size=os.path.getsize(str(wire["path"])))
+            document.update(
+                key=_upload(mesh, str(wire["path"])), size=os.path.getsize(str(wire["path"]))
+            )
         else:
             document["data"] = wire["value"]
         references = []
@@ -50,21 +55,34 @@ def send(mesh: Mesh, workspace: str, value: object, source: str) -> list[str]:
                 parts[1] = _upload(mesh, parts[1])
             elif str(parts[0]).startswith("local:"):
                 instead = "the bytes of its files" if kind == "asset" else "its result()"
-                raise TypeError(f"{source} something that exists in this process alone, the {kind} {parts[0]}: pass {instead}")
+                raise TypeError(
+                    f"{source} something that exists in this process alone, the {kind} {parts[0]}:"
+                    f" pass {instead}"
+                )
             references.append({"type": kind, **dict(zip(_REFERENCES[kind], parts))})
         document["references"] = references
         return ["value", _json.dumps(document).decode()]
 
 
 def _upload_file(mesh: Mesh, workspace: str, path: pathlib.Path) -> Asset:
-    query = urllib.parse.urlencode({"workspaceId": workspace, "name": path.name}, errors="surrogateescape")
-    return Asset(mesh.ask("PUT", f"/api/upload_file?{query}", file=str(path))["asset"], AssetMetadata(path.name, 1, path.stat().st_size))
+    query = urllib.parse.urlencode(
+        {"workspaceId": workspace, "name": path.name}, errors="surrogateescape"
+    )
+    return Asset(
+        mesh.ask("PUT", f"/api/upload_file?{query}", file=str(path))["asset"],
+        AssetMetadata(path.name, 1, path.stat().st_size),
+    )
 
 
 def names_path(value: object) -> bool:
     """Reports whether an argument may be a path or a list of paths."""
     first = value[0] if isinstance(value, (list, tuple)) and value else value
-    return isinstance(first, os.PathLike) and not isinstance(first, _files.File) or isinstance(first, str) and os.path.isfile(first[:4096])
+    return (
+        isinstance(first, os.PathLike)
+        and not isinstance(first, _files.File)
+        or isinstance(first, str)
+        and os.path.isfile(first[:4096])
+    )
 
 
 def with_files(value: Any, schema: dict[str, Any]) -> Any:
@@ -101,7 +119,11 @@ def _value(mesh: Mesh, document: dict[str, Any], exact: str | None) -> Any:
             mesh.ask("GET", f"/blobs/{key}", to=path)
             return path
 
-        wire = {"type": "inline", "value": document.get("data"), "references": _references(mesh, document["references"], download)}
+        wire = {
+            "type": "inline",
+            "value": document.get("data"),
+            "references": _references(mesh, document["references"], download),
+        }
         if exact:
             wire["exact"] = exact
         elif document["type"] == "blob":
@@ -109,7 +131,9 @@ def _value(mesh: Mesh, document: dict[str, Any], exact: str | None) -> Any:
         return _codec.deserialize(wire)
 
 
-def _references(mesh: Mesh, documents: list[dict[str, Any]], download: Callable[[str], str]) -> list[list[Any]]:
+def _references(
+    mesh: Mesh, documents: list[dict[str, Any]], download: Callable[[str], str]
+) -> list[list[Any]]:
     references = []
     for document in documents:
         document = {**document, **document.get("asset", {})}
@@ -117,29 +141,42 @@ def _references(mesh: Mesh, documents: list[dict[str, Any]], download: Callable[
             document["blobKey"] = download(document["blobKey"])
         elif document["type"] == "asset":
             _local.context.remote_assets[document["assetId"]] = mesh
-        references.append([document["type"], *(document.get(name) for name in _REFERENCES[document["type"]])])
+        references.append(
+            [document["type"], *(document.get(name) for name in _REFERENCES[document["type"]])]
+        )
     return references
 
 
 def _register_streams(mesh: Mesh, workspace: str, data: Any) -> None:
     """Registers readers for the streams in a value."""
     if isinstance(data, dict) and data.get("type") == "stream":
-        _local.context.streams[data["id"]] = lambda *part: _items(mesh, workspace, data["id"], *part)
+        _local.context.streams[data["id"]] = lambda *part: _items(
+            mesh, workspace, data["id"], *part
+        )
     elif isinstance(data, (dict, list)):
         for part in data.values() if isinstance(data, dict) else data:
             _register_streams(mesh, workspace, part)
 
 
-def _items(mesh: Mesh, workspace: str, stream: str, start: int, stop: int | None, step: int) -> Iterator[Any]:
+def _items(
+    mesh: Mesh, workspace: str, stream: str, start: int, stop: int | None, step: int
+) -> Iterator[Any]:
     """Yields the items of a slice of a stream as they arrive."""
     position = start
 
     def ask(wait: float) -> Any:
-        query = {"workspaceId": workspace, "streamId": stream, "from": position, "timeoutMs": int(wait * 1000)}
+        query = {
+            "workspaceId": workspace,
+            "streamId": stream,
+            "from": position,
+            "timeoutMs": int(wait * 1000),
+        }
         return mesh.ask("GET", f"/api/read_stream?{urllib.parse.urlencode(query)}", wait=wait)
 
     finished = threading.Event()
-    threading.Thread(target=_keep_alive, args=(finished, ask), name=f"reads {stream}", daemon=True).start()
+    threading.Thread(
+        target=_keep_alive, args=(finished, ask), name=f"reads {stream}", daemon=True
+    ).start()
     try:
         while stop is None or position < stop:
             page = ask(STREAM_POLL_TIMEOUT)
@@ -150,7 +187,13 @@ def _items(mesh: Mesh, workspace: str, stream: str, start: int, stop: int | None
                 error = end["error"]
                 if error is None or end["reason"] != "errored":
                     raise _errors.stream_closed(end["reason"], error)
-                raise _failures.rebuild(error["type"], error["message"], end.get("exact"), _traceback(error["frames"]), end.get("where", ""))
+                raise _failures.rebuild(
+                    error["type"],
+                    error["message"],
+                    end.get("exact"),
+                    _traceback(error["frames"]),
+                    end.get("where", ""),
+                )
             for item in page["items"][::step]:
                 if stop is None or position < stop:
                     yield _value(mesh, item["value"], item.get("exact"))
@@ -174,9 +217,17 @@ def failure(run: dict[str, Any]) -> BaseException | None:
     if result["type"] == "value":
         return None
     if result["type"] != "error":
-        return _errors.terminated(result["type"], None if result["type"] == "cancelled" else result.get("reason"))
+        return _errors.terminated(
+            result["type"], None if result["type"] == "cancelled" else result.get("reason")
+        )
     error = result["error"]
-    return _failures.rebuild(error["type"], error["message"], run.get("exact"), _traceback(error["frames"]), run.get("where", ""))
+    return _failures.rebuild(
+        error["type"],
+        error["message"],
+        run.get("exact"),
+        _traceback(error["frames"]),
+        run.get("where", ""),
+    )
 
 
 def _traceback(frames: list[dict[str, Any]]) -> str:

@@ -36,7 +36,9 @@ def digest(fn: Any) -> str:
 
         hasher = _Hasher()
         hasher.visit(fn)
-        _digests[fn] = hashlib.sha256("\n".join(hasher.lines).encode("utf-8", "surrogatepass")).hexdigest()[:16]
+        _digests[fn] = hashlib.sha256(
+            "\n".join(hasher.lines).encode("utf-8", "surrogatepass")
+        ).hexdigest()[:16]
     return _digests[fn]
 
 
@@ -115,7 +117,10 @@ class _Hasher:
         self.lines.append(name)
         if not isinstance(value, ModuleType):
             self.visit(value)
-        elif _is_users(getattr(value, "__file__", None) or "") and (value.__name__, frozenset(names)) not in self._seen:
+        elif (
+            _is_users(getattr(value, "__file__", None) or "")
+            and (value.__name__, frozenset(names)) not in self._seen
+        ):
             self._seen[value.__name__, frozenset(names)] = None
             for inner in sorted(names & vars(value).keys()):
                 self._named(inner, vars(value)[inner], names)
@@ -128,12 +133,27 @@ class _Hasher:
         if isinstance(cls, enum.EnumMeta):
             self.lines.append(repr(list(cls.__members__.values())))
         for name, value in sorted(vars(cls).items()):
-            if callable(unwrapped(value)) or isinstance(value, property) or not name.startswith("__"):
+            if (
+                callable(unwrapped(value))
+                or isinstance(value, property)
+                or not name.startswith("__")
+            ):
                 self.lines.append(name)
                 self.visit(value)
 
     def _code(self, code: CodeType, doc: str | None = None) -> None:
-        self.lines += [code.co_code.hex(), repr((code.co_names, code.co_varnames, code.co_freevars, code.co_argcount, code.co_kwonlyargcount))]
+        self.lines += [
+            code.co_code.hex(),
+            repr(
+                (
+                    code.co_names,
+                    code.co_varnames,
+                    code.co_freevars,
+                    code.co_argcount,
+                    code.co_kwonlyargcount,
+                )
+            ),
+        ]
         for constant in code.co_consts:
             if isinstance(constant, CodeType):
                 self._code(constant)

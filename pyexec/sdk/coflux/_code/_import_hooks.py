@@ -22,7 +22,9 @@ class Watcher:
             self._see(name, sys.modules[name])
         sys.meta_path.insert(0, self)
 
-    def find_spec(self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None) -> Any:
+    def find_spec(
+        self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
+    ) -> Any:
         if name not in self._awaited:
             return None
         from _frozen_importlib_external import PathFinder

@@ -6,7 +6,8 @@ those of the real files.
 
     <n>.code    marshalled code object
     <n>.py      source text
-    index.json  {"version": text, "modules": {name: [file, is_package, n, time]}, "places": {entry of the search path: directory}}
+    index.json  {"version": text, "modules": {name: [file, is_package, n, time]},
+                 "places": {entry of the search path: directory}}
 
 time is the file's mtime before it was read, so a touched file counts as changed, and a change
 during the import belongs to the next one. places maps search path entries with symbolic links to
@@ -64,9 +65,15 @@ class Recorder:
 
     def covers(self, file: str) -> bool:
         inside = file.startswith(self.roots)
-        return inside and os.sep + "site-packages" + os.sep not in file and os.sep + "dist-packages" + os.sep not in file
+        return (
+            inside
+            and os.sep + "site-packages" + os.sep not in file
+            and os.sep + "dist-packages" + os.sep not in file
+        )
 
-    def record(self, name: str, file: str, package: bool, source: bytes, code: CodeType, time: int) -> None:
+    def record(
+        self, name: str, file: str, package: bool, source: bytes, code: CodeType, time: int
+    ) -> None:
         number = self.modules[name][2] if name in self.modules else len(self.modules)
         for suffix, data in ((".code", marshal.dumps(code)), (".py", source)):
             with open(os.path.join(self.directory, f"{number}{suffix}"), "wb") as out:
@@ -107,7 +114,12 @@ class Recorder:
         for entry in entries:
             stem, suffix = os.path.splitext(entry)
             name = f"{prefix}.{stem}" if prefix else stem
-            if name in self.modules or name in sys.modules or not stem.isidentifier() or stem == "__init__":
+            if (
+                name in self.modules
+                or name in sys.modules
+                or not stem.isidentifier()
+                or stem == "__init__"
+            ):
                 continue  # never shadow a module imported from elsewhere
             named = stem in self.imports
             if suffix == ".py" and (prefix or named):
@@ -122,7 +134,9 @@ class Recorder:
             with open(file, "rb") as data:
                 time = os.fstat(data.fileno()).st_mtime_ns
                 source = data.read()
-            self.record(name, file, package, source, compile(source, file, "exec", dont_inherit=True), time)
+            self.record(
+                name, file, package, source, compile(source, file, "exec", dont_inherit=True), time
+            )
         except (OSError, SyntaxError, ValueError):
             pass  # it will be imported from disk
 
@@ -229,7 +243,9 @@ def install(directory: str) -> None:
 
 def file(name: str) -> str:
     """Returns the file of a module in the snapshot, or ""."""
-    return _installed.modules[name][0] if _installed is not None and name in _installed.modules else ""
+    return (
+        _installed.modules[name][0] if _installed is not None and name in _installed.modules else ""
+    )
 
 
 def serves(directory: str) -> bool:

@@ -88,7 +88,7 @@ class Wait(_Event):
 
 
 class Order:
-    """Hands the events of one loop to its coroutines, one at a time."""
+    """Delivers the events of one loop to its coroutines, one at a time."""
 
     def __init__(self, loop: asyncio.BaseEventLoop, history: History) -> None:
         self.loop, self.history = loop, history
@@ -114,10 +114,18 @@ class Order:
             self._remove(wait)
             self.schedule()
 
-    def timer(self, when: float, callback: Callable[..., object], args: tuple[Any, ...], variables: Variables | None) -> asyncio.TimerHandle:
+    def timer(
+        self,
+        when: float,
+        callback: Callable[..., object],
+        args: tuple[Any, ...],
+        variables: Variables | None,
+    ) -> asyncio.TimerHandle:
         timer = _Event("timer")
         timer.name = _caller()
-        timer.deliver = lambda: self.loop.call_soon(callback, *args, context=variables or timer.variables)
+        timer.deliver = lambda: self.loop.call_soon(
+            callback, *args, context=variables or timer.variables
+        )
 
         def expire() -> None:
             if self._waits or self._arrived:
@@ -154,14 +162,20 @@ class Order:
             self.schedule()
             return
         self._spins = 0
-        while self._arrived and (oldest := next(iter(self._arrived))).handle is not None and oldest.handle.cancelled():
+        while (
+            self._arrived
+            and (oldest := next(iter(self._arrived))).handle is not None
+            and oldest.handle.cancelled()
+        ):
             self._remove(oldest)
         if self.history.events and self._waits and self._replay():
             return
         if self._arrived:
             event = next(iter(self._arrived))
             if self._is_contended():
-                event.variables.run(self.history.add, event.kind, self._key(event), int(event.kind == "timer"))
+                event.variables.run(
+                    self.history.add, event.kind, self._key(event), int(event.kind == "timer")
+                )
             self._deliver(event)
         else:
             self._suspend_if_asleep()
@@ -181,7 +195,9 @@ class Order:
             if not self._arrived or any(wait.name is None for wait in self._waits):
                 return True
             if not self._diverged:  # the function may be busy with I/O of its own
-                self._stall = self._stall or _timers.call_at(self.loop, self.loop.time() + _STALL_TIMEOUT, self._stalled)
+                self._stall = self._stall or _timers.call_at(
+                    self.loop, self.loop.time() + _STALL_TIMEOUT, self._stalled
+                )
                 return True
             self.history.skip(events.popleft()["id"])
         return False
@@ -225,7 +241,9 @@ class Order:
         """Releases the process inside suspense, if nothing but the end of a handle can happen."""
         if len(self._waits) > _MAX_HANDLES or any(wait.key is None for wait in self._waits):
             return
-        due = min((wait.suspend_at for wait in self._waits if wait.suspend_at is not None), default=None)
+        due = min(
+            (wait.suspend_at for wait in self._waits if wait.suspend_at is not None), default=None
+        )
         self._prune()
         if due is None or self._timers:
             return
@@ -234,7 +252,9 @@ class Order:
         if (left := due - time.monotonic()) > 0:
             self._suspense = _timers.call_at(self.loop, self.loop.time() + left, self.schedule)
         else:
-            _context.current().suspend_until(sorted({wait.key for wait in self._waits if wait.key is not None}))
+            _context.current().suspend_until(
+                sorted({wait.key for wait in self._waits if wait.key is not None})
+            )
 
     def _is_contended(self) -> bool:
         if len(self._waits) == 1:
@@ -242,7 +262,8 @@ class Order:
         return len(self._waits) > 1 or bool(self._waits and self._timers)
 
     def _key(self, event: _Event) -> str:
-        """Names an event by its handle or call site, and by its place among the pending ones there.
+        """Names an event by its handle or call site, and by its place among the
+        pending ones there.
         """
         return f"{event.name} {self._peers(event.kind, event.name or '').index(event)}"
 
@@ -252,10 +273,16 @@ class Order:
         return peers[int(index)] if int(index) < len(peers) else None
 
     def _peers(self, kind: str, name: str) -> list[_Event]:
-        return [each for each in self._named.get((kind, name), ()) if each.handle is None or not each.handle.cancelled()]
+        return [
+            each
+            for each in self._named.get((kind, name), ())
+            if each.handle is None or not each.handle.cancelled()
+        ]
 
     def _prune(self) -> None:
-        for timer in [each for each in self._timers if each.handle is not None and each.handle.cancelled()]:
+        for timer in [
+            each for each in self._timers if each.handle is not None and each.handle.cancelled()
+        ]:
             self._remove(timer)
         self._prune_at = 64 + 2 * len(self._timers)
 

@@ -35,13 +35,14 @@ EFFECTS = frozenset(("submit_execution", "submit_input", "cancel", "label", "sus
 _LAST = "last "
 
 _USE_SLEEP = (
-    "suspend() at {} has restarted this function several times without a new call. It never returns: the function starts "
-    "again from its beginning. To wait and then continue on the next line, use coflux.sleep()."
+    "suspend() at {} has restarted this function several times without a new call. It never"
+    " returns: the function starts again from its beginning. To wait and then continue on the next"
+    " line, use coflux.sleep()."
 )
 
 _INFLATED = (
-    "A loop adds to the checkpoint {!r} and is replayed from its start, so the turns of earlier attempts count twice. "
-    "Use an ordinary variable: a replay fills it again."
+    "A loop adds to the checkpoint {!r} and is replayed from its start, so the turns of earlier"
+    " attempts count twice. Use an ordinary variable: a replay fills it again."
 )
 
 # Whether the current call is for later items of a parallel map, whose timing is not replayed.
@@ -83,7 +84,9 @@ class History:
             if kind in ("result", "timer"):
                 self.events.append(observation)
             else:
-                self._recorded.setdefault((kind, observation.get("call" if kind == "done" else "key", "")), deque()).append(observation)
+                self._recorded.setdefault(
+                    (kind, observation.get("call" if kind == "done" else "key", "")), deque()
+                ).append(observation)
 
     # What the step observes.
 
@@ -91,7 +94,11 @@ class History:
         """Returns the index of the first handle that is final, or of the one that was the first."""
         context = self._context
         with self._lock:
-            won = [(queue[0]["id"], index) for index, key in enumerate(keys) if (queue := self._recorded.get(("winner", key[1])))]
+            won = [
+                (queue[0]["id"], index)
+                for index, key in enumerate(keys)
+                if (queue := self._recorded.get(("winner", key[1])))
+            ]
             winner = min(won)[1] if won and len(keys) > 1 else None
             if winner is not None:
                 self._replay("winner", keys[winner][1])
@@ -123,7 +130,7 @@ class History:
         return found[1]
 
     def failed(self, name: str, kind: str = "failure") -> None:
-        """Notes that the step has seen a handle or a stream fail."""
+        """Records that the step has seen a handle or a stream fail."""
         with self._lock:
             if (kind, name) not in self._recorded:
                 self._recorded[kind, name] = deque()
@@ -142,11 +149,14 @@ class History:
             if self._recurrent and not raised:
                 self._start_over()
             if raised and self._called_since_failure:
-                self._unsent += [{"kind": "uncaught", "key": name, "request": self._context.channel.next_request} for name in self._unhandled]
+                self._unsent += [
+                    {"kind": "uncaught", "key": name, "request": self._context.channel.next_request}
+                    for name in self._unhandled
+                ]
                 self.flush()
 
     def _track_handling(self) -> None:
-        """Notes which failures a call may be a reaction to.
+        """Records which failures a call may be a reaction to.
 
         Other threads and coroutines just continue.
         """
@@ -159,7 +169,7 @@ class History:
         self._called_since_failure = bool(self._unhandled)
 
     def cancelled(self, keys: list[Key]) -> None:
-        """Notes a cancellation. A rerun undoes it, unless it merely ended a race."""
+        """Records a cancellation. A rerun undoes it, unless it merely ended a race."""
         losers = self._losers if sys.exc_info()[0] is None else ()
         for kind, name in keys:
             if kind == "execution":
@@ -172,17 +182,26 @@ class History:
         return value
 
     def sleep(self, milliseconds: int, blocking: bool) -> Observation:
-        """Returns the observation whose value is the start of a sleep, in microseconds since 1970.
+        """Returns the observation whose value is the start of a sleep, in
+        microseconds since 1970.
         """
         with self._lock:
             key = str(milliseconds)
             if not self._recorded.get(("sleep", key)):
                 # The duration may be random, or the code new.
-                others = [(queue[0]["id"], other) for (kind, other), queue in self._recorded.items() if kind == "sleep" and queue and other.isdigit()]
+                others = [
+                    (queue[0]["id"], other)
+                    for (kind, other), queue in self._recorded.items()
+                    if kind == "sleep" and queue and other.isdigit()
+                ]
                 key = min(others)[1] if others else key
             if found := self._replay("sleep", key):
                 return found
-            if blocking and (iterations := self.iterations) is not None and iterations.is_iteration_complete():
+            if (
+                blocking
+                and (iterations := self.iterations) is not None
+                and iterations.is_iteration_complete()
+            ):
                 found = self._append("sleep", _LAST + key, time.time_ns() // 1000)
                 iterations.until_next_checkpoint(found["id"])
                 return found
@@ -190,24 +209,38 @@ class History:
 
     def unfinished_sleep(self) -> float:
         """Returns the time until which a resumed loop waits before its next iteration, or 0."""
-        last = [(key, each) for (kind, key), queue in self._recorded.items() if kind == "sleep" and key.startswith(_LAST) for each in queue]
+        last = [
+            (key, each)
+            for (kind, key), queue in self._recorded.items()
+            if kind == "sleep" and key.startswith(_LAST)
+            for each in queue
+        ]
         for _, each in last:
             self.get_iterations().until_next_checkpoint(each["id"])
-        return max((each["value"] / 1e6 + int(key.removeprefix(_LAST)) / 1e3 for key, each in last), default=0)
+        return max(
+            (each["value"] / 1e6 + int(key.removeprefix(_LAST)) / 1e3 for key, each in last),
+            default=0,
+        )
 
     def map_number(self, number: int) -> int:
         """Returns the number of the next map, past those of completed iterations."""
         while ("done", f"map {number}") in self._recorded:
             number += 1
         if (iterations := self.iterations) is not None and iterations.mapped(number):
-            self._unsent.append({"kind": "done", "call": f"map {number}", "checkpoint": iterations.steering})
+            self._unsent.append(
+                {"kind": "done", "call": f"map {number}", "checkpoint": iterations.steering}
+            )
         return number
 
     def lost_variables(self) -> list[str]:
         """Returns the variables that have collected the results of iterations which are now
         skipped.
         """
-        return [key.removeprefix("variable ") for kind, key in self._recorded if kind == "done" and key.startswith("variable ")]
+        return [
+            key.removeprefix("variable ")
+            for kind, key in self._recorded
+            if kind == "done" and key.startswith("variable ")
+        ]
 
     def add(self, kind: str, key: str, value: int = 0) -> Observation:
         """Records a new observation. Empty polls and timers are counted while they repeat."""
@@ -231,12 +264,18 @@ class History:
             self._unsent.append({"kind": "skip", "value": number, "checkpoint": checkpoint})
 
     def made(self, observation: Observation) -> None:
-        """Notes that the code has come to an observation, new or replayed."""
+        """Records that the code has come to an observation, new or replayed."""
         if (iterations := self.iterations) is not None and iterations.observed(observation["id"]):
             self.skip(observation["id"], iterations.steering)
 
     def _append(self, kind: str, key: str, value: int) -> Observation:
-        observation = {"id": self._next_id, "kind": kind, "key": key, "value": value, "request": self._context.channel.next_request}
+        observation = {
+            "id": self._next_id,
+            "kind": kind,
+            "key": key,
+            "value": value,
+            "request": self._context.channel.next_request,
+        }
         self._next_id += 1
         self._unsent.append(observation)
         return observation
@@ -258,12 +297,17 @@ class History:
     # What the step does.
 
     def request(self, method: str, params: dict[str, object]) -> int:
-        """Sends a request, behind the observations that it may depend on."""
+        """Sends a request after the observations that it may depend on."""
         with self._lock:
             self._undo_last_iteration()
             if method in EFFECTS:
                 self.flush()
-            elif method == "select" and params.get("timeout_ms") != 0 and self._unsent and self._unsent[-1]["kind"] not in ("empty", "timer"):
+            elif (
+                method == "select"
+                and params.get("timeout_ms") != 0
+                and self._unsent
+                and self._unsent[-1]["kind"] not in ("empty", "timer")
+            ):
                 self.flush()  # the wait may be long
             if method not in ("submit_execution", "submit_input"):
                 return self._context.channel.request(method, params)
@@ -285,21 +329,35 @@ class History:
         """Reports whether another attempt is cheap: each one stores a row for every call again."""
         return self._requests * int(self._context.execution_id.rpartition(":")[2]) <= 100_000
 
-    def flush(self, checkpoints: dict[str, object] | None = None, done: list[Observation] | None = None) -> None:
+    def flush(
+        self, checkpoints: dict[str, object] | None = None, done: list[Observation] | None = None
+    ) -> None:
         """Sends the unsent observations, and commits checkpoints with what they have completed."""
         with self._lock:
             unsent, self._unsent = self._unsent, []
             # The node holds checkpoints back to combine them, which must not delay observations.
             for params, observations in (({}, unsent), (checkpoints or {}, done)):
                 if params or observations:
-                    self._context.channel.notify("checkpoint_update", {"execution_id": self._context.execution_id, **params, "observations": observations or []})
+                    self._context.channel.notify(
+                        "checkpoint_update",
+                        {
+                            "execution_id": self._context.execution_id,
+                            **params,
+                            "observations": observations or [],
+                        },
+                    )
 
     def read(self, name: str) -> None:
-        """Notes a read of a checkpoint, and objects if it uses a value that a replay has inflated.
+        """Records a read of a checkpoint, and complains if it uses a value that a replay
+        has inflated.
         """
         self.get_iterations().read(name)
         counted = self._recorded.get(("done", f"counter {name}"))
-        if counted and ("done", f"total {name}") not in self._recorded and [line_of(frame) for frame in stack()[:1]] != [counted[0]["key"]]:
+        if (
+            counted
+            and ("done", f"total {name}") not in self._recorded
+            and [line_of(frame) for frame in stack()[:1]] != [counted[0]["key"]]
+        ):
             counted.clear()
             self.report_problem(_INFLATED.format(name))
 
@@ -339,7 +397,12 @@ class History:
         """
         with self._lock:
             iterations = self.get_iterations()
-            if name not in self._rewound and (name in self._steered or iterations.has_completed(name)) and is_initial() and not iterations.is_in_loop(name):
+            if (
+                name not in self._rewound
+                and (name in self._steered or iterations.has_completed(name))
+                and is_initial()
+                and not iterations.is_in_loop(name)
+            ):
                 names = iterations.rewind(name)
                 self._rewound |= names
                 self.flush({"reset": sorted(names)}, [{"kind": "rewind", "checkpoint": name}])

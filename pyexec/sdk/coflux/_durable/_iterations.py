@@ -58,28 +58,29 @@ class Iterations:
         self._reads: dict[tuple[CodeType, str], set[tuple[int, CodeType | None]]] = {}
         self._call_lines: dict[CodeType, set[int]] = {}  # the lines that have made calls
         self._latest_readers: dict[str, Snapshot] = {}  # for threads, which inherit nothing
-        # By write: it marks the start of an iteration.
+        # For each write site: whether it marks the start of an iteration.
         self._restarts: dict[tuple[CodeType, int], bool] = {}
         # The blocks whose checkpoint is set for this iteration.
         self._tails: dict[FrameType, Block] = {}
         self.steering = ""  # the checkpoint that has completed an iteration last
-        # By such a checkpoint: those set in its iterations.
+        # For each steering checkpoint: the others that are set in its iterations.
         self._companions: dict[str, set[str]] = {}
         self._since_read: list[Event] = []  # calls that a condition on a checkpoint may skip
         self._fragile = False  # a loop has state that a replay might lose
         self._expiring: list[Event] = []  # sleeps that the next completed iteration drops
         self._called = False  # since the last write
-        # Checkpoints that a replay would read changed, and change again.
+        # Checkpoints that a replay would read after their change, and so change twice.
         self._unsettled: set[str] = set()
         self._collected: set[str] = set()  # variables that a replay would lose
-        # By checkpoint that a loop adds to: a replay adds again.
+        # For each checkpoint that a loop adds to: whether a replay would add again.
         self._counters: dict[str, bool] = {}
         self.last_iteration = LastIteration()
-        # By loop over a stream, which knows its iterations.
+        # The events of the current item of each loop over a stream.
         self._collectors: dict[object, list[Event]] = {}
 
     def call(self, params: dict[str, object]) -> list[dict[str, Any]]:
-        """Notes the call or prompt that is sent next, and returns the records to send ahead of it.
+        """Records the call or prompt that is sent next, and returns the records to send
+        ahead of it.
         """
         frames, number = stack(), self._channel.next_request
         params["site"] = site = " ".join(map(line_of, frames[:3])) or "?"
@@ -97,15 +98,15 @@ class Iterations:
         return [{"kind": "checkpoint", "request": number + 1}]  # a resumed function may skip it
 
     def observed(self, number: int) -> bool:
-        """Notes an observation, and reports whether its iteration is already complete."""
+        """Records an observation, and reports whether its iteration is already complete."""
         return bool(self._note(Event("observation", number), stack()))
 
     def mapped(self, number: int) -> bool:
-        """Notes a map, and reports whether its iteration is already complete."""
+        """Records a map, and reports whether its iteration is already complete."""
         return bool(self._note(Event("map", number), stack()))
 
     def is_iteration_complete(self) -> bool:
-        """Reports whether the code is behind the write that completed the current iteration."""
+        """Reports whether the code is past the write that completed the current iteration."""
         return any(block.certain or not block.loop for _, block in self._current_tails(stack()))
 
     def is_safe_to_replay(self) -> bool:
@@ -114,15 +115,21 @@ class Iterations:
         """
         frames = stack()
         tails = self._current_tails(self._with_readers(frames))
-        return not self._unsettled and not self._fragile and all(frame in frames[:1] and frame.f_lineno >= block.final for frame, block in tails)
+        return (
+            not self._unsettled
+            and not self._fragile
+            and all(frame in frames[:1] and frame.f_lineno >= block.final for frame, block in tails)
+        )
 
     def until_next_checkpoint(self, number: int) -> None:
         """Drops an observation with the next iteration that is completed."""
         self._expiring.append(Event("observation", number))
 
     def enter(self, owner: object) -> None:
-        """Notes that the current thread or asyncio task runs the body of a loop over a stream."""
-        _collecting.set({owner, *(each for each in _collecting.get(()) if each in self._collectors)})
+        """Records that the current thread or asyncio task runs the body of a loop over a stream."""
+        _collecting.set(
+            {owner, *(each for each in _collecting.get(()) if each in self._collectors)}
+        )
 
     def collect(self, owner: object) -> list[Event]:
         """Returns a list that gets the events of a loop over a stream until stop_collecting."""
@@ -140,7 +147,9 @@ class Iterations:
             self._current_tails(frames)
             self.last_iteration.advance()
             for frame, callee in zip(frames, [None, *frames]):
-                self._reads.setdefault((frame.f_code, name), set()).add((frame.f_lineno, callee.f_code if callee else None))
+                self._reads.setdefault((frame.f_code, name), set()).add(
+                    (frame.f_lineno, callee.f_code if callee else None)
+                )
             self._latest_readers[name] = snapshot = Snapshot(frames)
         _readers.set({**_readers.get({}), name: snapshot})
 
@@ -156,19 +165,31 @@ class Iterations:
                 if not block.certain and not block.loop and loops and frame is loops[0][0]:
                     # A guard of the function says nothing about the iterations of its loop.
                     continue
-                records += self._complete_block(frame, block, loops, unchanged) + self._note_state(name, frame, block)
+                records += self._complete_block(frame, block, loops, unchanged) + self._note_state(
+                    name, frame, block
+                )
             records += [] if blocks else self._note_counter(name)
-            if self._call_lines and (ending := next((each for each in loops if each[1].tests_last), None)):
+            if self._call_lines and (
+                ending := next((each for each in loops if each[1].tests_last), None)
+            ):
                 self.last_iteration.completed(*ending)
                 records.insert(0, {"kind": "turn"})
             # Other calls may be skipped as well, so only their own call site finds them again.
-            records += [{"kind": "site", "value": call.number, "key": call.site} for call in self._since_read if not call.done and not call.bound]
+            records += [
+                {"kind": "site", "value": call.number, "key": call.site}
+                for call in self._since_read
+                if not call.done and not call.bound
+            ]
             self._since_read = []
             return [{**record, "checkpoint": name} for record in records + self.finish([])]
 
     def is_in_loop(self, name: str) -> bool:
         """Reports whether the code is in a loop that this or another checkpoint controls."""
-        return any(block.certain and block.loop for each in {name, *self._latest_readers} for _, block in self._blocks(each))
+        return any(
+            block.certain and block.loop
+            for each in {name, *self._latest_readers}
+            for _, block in self._blocks(each)
+        )
 
     def rewind(self, name: str) -> set[str]:
         """Returns the checkpoints that belong to the iterations of one, which no longer completes
@@ -199,22 +220,46 @@ class Iterations:
             reads = self._reads.get((frame.f_code, name), set())
             if reads or inherited or callee is None:
                 # What the callee reads by itself does not come through its arguments.
-                own = frozenset(line for line, through in reads if callee is None or through is not callee.f_code)
+                own = frozenset(
+                    line
+                    for line, through in reads
+                    if callee is None or through is not callee.f_code
+                )
                 calls = frozenset(self._call_lines.get(frame.f_code, ()))
-                blocks, inherited = _loops.blocks(frame.f_code, frame.f_lineno, frozenset(line for line, _ in reads), own, calls, inherited)
+                blocks, inherited = _loops.blocks(
+                    frame.f_code,
+                    frame.f_lineno,
+                    frozenset(line for line, _ in reads),
+                    own,
+                    calls,
+                    inherited,
+                )
                 found += [(frame, block) for block in blocks]
         return found[::-1]
 
     def _lines(self, frame: FrameType) -> dict[int, list[Event]]:
         return self._events.get((id(frame), frame.f_code), {})
 
-    def _take(self, frame: FrameType, block: Block, indexed: frozenset[int] = frozenset()) -> list[Event]:
+    def _take(
+        self, frame: FrameType, block: Block, indexed: frozenset[int] = frozenset()
+    ) -> list[Event]:
         """Removes the events of a block, and returns them without the calls at indexed lines."""
         lines = self._lines(frame)
         inside = [line for line in lines if block.first <= line <= block.last]
-        return [event for line in inside for event in lines.pop(line) if not event.done and not (line in indexed and event.caller == id(frame))]
+        return [
+            event
+            for line in inside
+            for event in lines.pop(line)
+            if not event.done and not (line in indexed and event.caller == id(frame))
+        ]
 
-    def _complete_block(self, frame: FrameType, block: Block, loops: list[tuple[FrameType, Block]], unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
+    def _complete_block(
+        self,
+        frame: FrameType,
+        block: Block,
+        loops: list[tuple[FrameType, Block]],
+        unchanged: Callable[[], bool],
+    ) -> list[dict[str, Any]]:
         """Completes the events of a block. loops are the certain ones around the write, the
         innermost first.
         """
@@ -223,10 +268,18 @@ class Iterations:
             self._tails.setdefault(frame, block)
             for event in events:
                 event.bound = True
-            calls = [{"kind": "done", "value": event.number, "key": event.site} for event in events if event.kind == "call"]
-            return calls + _complete([event for event in events if event.kind != "call" and not block.loop])
+            calls = [
+                {"kind": "done", "value": event.number, "key": event.site}
+                for event in events
+                if event.kind == "call"
+            ]
+            return calls + _complete(
+                [event for event in events if event.kind != "call" and not block.loop]
+            )
         if not block.loop or block is loops[0][1]:
-            return self._complete_iteration(frame, block, block.indexed if len(loops) == 1 else frozenset(), unchanged)
+            return self._complete_iteration(
+                frame, block, block.indexed if len(loops) == 1 else frozenset(), unchanged
+            )
         if loops[0][0].f_code.co_flags & _GENERATOR:
             # Each of its iterations is one of this loop too.
             ahead = {event for events in self._lines(loops[0][0]).values() for event in events}
@@ -234,7 +287,9 @@ class Iterations:
         return _complete_earlier_iterations(self._lines(frame), block, frame.f_lineno)
 
     def _note_state(self, name: str, frame: FrameType, block: Block) -> list[dict[str, Any]]:
-        """Notes which checkpoints and variables belong to a block that a resumed function skips."""
+        """Records which checkpoints and variables belong to a block that a resumed
+        function skips.
+        """
         if not block.certain and block.loop:
             return []
         written = self.last_iteration.written_in(frame, block)
@@ -258,15 +313,29 @@ class Iterations:
         from coflux._durable import _loops
 
         frames = stack()
-        if name in self._counters or not self._call_lines or not frames or not _loops.adds_in_a_loop(frames[0].f_code, frames[0].f_lineno):
+        if (
+            name in self._counters
+            or not self._call_lines
+            or not frames
+            or not _loops.adds_in_a_loop(frames[0].f_code, frames[0].f_lineno)
+        ):
             return []
         self._counters[name] = not self.is_in_loop(name) and not self._collectors
-        return [{"kind": "done", "call": f"counter {name}", "key": line_of(frames[0])}] if self._counters[name] else []
+        return (
+            [{"kind": "done", "call": f"counter {name}", "key": line_of(frames[0])}]
+            if self._counters[name]
+            else []
+        )
 
-    def _complete_iteration(self, frame: FrameType, block: Block, indexed: frozenset[int], unchanged: Callable[[], bool]) -> list[dict[str, Any]]:
+    def _complete_iteration(
+        self, frame: FrameType, block: Block, indexed: frozenset[int], unchanged: Callable[[], bool]
+    ) -> list[dict[str, Any]]:
         # A loop that first stores where it is, unchanged at first, resumes with the same iteration.
         if (site := (frame.f_code, frame.f_lineno)) not in self._restarts:
-            self._restarts[site] = not any(block.first <= line <= block.last for line in self._lines(frame)) and unchanged()
+            self._restarts[site] = (
+                not any(block.first <= line <= block.last for line in self._lines(frame))
+                and unchanged()
+            )
         if not self._restarts[site]:
             self._tails[frame] = block
         events, self._expiring = self._expiring + self._take(frame, block, indexed), []
@@ -282,7 +351,9 @@ class Iterations:
             if any(block.certain or event.kind != "call" and not block.loop for _, block in tails):
                 return True
             for frame in everywhere:
-                self._events.setdefault((id(frame), frame.f_code), {}).setdefault(frame.f_lineno, []).append(event)
+                self._events.setdefault((id(frame), frame.f_code), {}).setdefault(
+                    frame.f_lineno, []
+                ).append(event)
             for owner, events in self._collectors.items():
                 if owner in _collecting.get(()) or get_ident() != self._thread:
                     events.append(event)
@@ -290,7 +361,9 @@ class Iterations:
 
     def _with_readers(self, frames: list[FrameType]) -> list[FrameType]:
         readers = _readers.get({} if get_ident() == self._thread else self._latest_readers)
-        return list({*frames, *(frame for snapshot in list(readers.values()) for frame in snapshot.live())})
+        return list(
+            {*frames, *(frame for snapshot in list(readers.values()) for frame in snapshot.live())}
+        )
 
     def _current_tails(self, frames: list[FrameType]) -> list[tuple[FrameType, Block]]:
         with self._lock:
@@ -300,14 +373,18 @@ class Iterations:
             return [(frame, self._tails[frame]) for frame in frames if frame in self._tails]
 
 
-def _complete_earlier_iterations(lines: dict[int, list[Event]], block: Block, current: int) -> list[dict[str, Any]]:
+def _complete_earlier_iterations(
+    lines: dict[int, list[Event]], block: Block, current: int
+) -> list[dict[str, Any]]:
     """Completes the events of an outer loop, except those that a resumed inner loop comes past."""
     inside = [line for line in lines if block.first <= line <= block.last]
     for line in inside:
         lines[line] = [event for event in lines[line] if not event.done]
     events = [(line, event) for line in inside for event in lines[line]]
     wrapped = any(not event.seen for _, event in events)
-    records = _complete([event for line, event in events if line > current or event.seen and wrapped])
+    records = _complete(
+        [event for line, event in events if line > current or event.seen and wrapped]
+    )
     for _, event in events:
         event.seen = True
     return records
@@ -322,5 +399,7 @@ def _complete(events: list[Event]) -> list[dict[str, Any]]:
         if event.kind == "map":
             records.append({"kind": "done", "call": f"map {event.number}"})
         else:
-            records.append({"kind": "done" if event.kind == "call" else "skip", "value": event.number})
+            records.append(
+                {"kind": "done" if event.kind == "call" else "skip", "value": event.number}
+            )
     return records

@@ -27,7 +27,8 @@ class LastIteration:
         self.taken_back: list[str] = []
 
     def write(self, name: str, frames: list[FrameType]) -> bool:
-        """Notes a write, and reports whether the node has to remember the value that it replaces.
+        """Records a write, and reports whether the node has to remember the value that
+        it replaces.
         """
         self.advance(writing=True)
         lines = {id(frame): frame.f_lineno for frame in frames}
@@ -35,10 +36,14 @@ class LastIteration:
         return not repeated
 
     def written_in(self, frame: FrameType, block: Block) -> list[str]:
-        return [name for name, lines in self._written.items() if block.first <= lines.get(id(frame), -1) <= block.last]
+        return [
+            name
+            for name, lines in self._written.items()
+            if block.first <= lines.get(id(frame), -1) <= block.last
+        ]
 
     def completed(self, frame: FrameType, block: Block) -> None:
-        """Notes that the loop may end with the iteration that a write has just completed."""
+        """Records that the loop may end with the iteration that a write has just completed."""
         self._loop = Snapshot([frame]), frame.f_lineno, block
 
     def advance(self, writing: bool = False) -> None:

@@ -40,7 +40,14 @@ class Block(NamedTuple):
 
 
 @functools.cache
-def blocks(code: CodeType, line: int, reads: frozenset[int], own: frozenset[int], calls: frozenset[int], inherited: bool) -> tuple[list[Block], bool]:
+def blocks(
+    code: CodeType,
+    line: int,
+    reads: frozenset[int],
+    own: frozenset[int],
+    calls: frozenset[int],
+    inherited: bool,
+) -> tuple[list[Block], bool]:
     """Returns what a write at a line completes, outermost first, and whether the line passes the
     value on.
 
@@ -53,8 +60,14 @@ def blocks(code: CodeType, line: int, reads: frozenset[int], own: frozenset[int]
     if tree is None:
         return [Block(0, sys.maxsize, False)] if own else [], inherited
     # Outermost first.
-    path = [node for node in ast.walk(tree) if isinstance(node, ast.stmt) and node.lineno <= line <= _last(node)]
-    start = max((index for index, node in enumerate(path) if isinstance(node, _FUNCTIONS)), default=None)
+    path = [
+        node
+        for node in ast.walk(tree)
+        if isinstance(node, ast.stmt) and node.lineno <= line <= _last(node)
+    ]
+    start = max(
+        (index for index, node in enumerate(path) if isinstance(node, _FUNCTIONS)), default=None
+    )
     if start is None or code.co_name.startswith("<"):  # a lambda or a comprehension
         return [], inherited
     function, path = path[start], path[start:]
@@ -67,35 +80,73 @@ def blocks(code: CodeType, line: int, reads: frozenset[int], own: frozenset[int]
             continue  # the write is in a function that the condition calls
         if block := flow.block(node, path[:index], calls, line in reads - own):
             tail = _tail(path[index:], line)
-            nested = any(isinstance(each, _LOOPS) for each in path[:index]) or _suspends(list(ast.walk(function)))
-            found.append(block._replace(
-                loop=isinstance(node, _LOOPS), tail=range(line + 1, _last(tail) + 1) if tail else range(0), final=tail.lineno if tail else 0,
-                indexed=frozenset() if nested else _indexed(node),
-                tests_last=flow.tests_last(node, line), collects=flow.collected(node, function, calls),
-                fragile=line in flow.shared or bool(flow.carried(node, function, calls)),
-            ))  # fmt: skip
+            nested = any(isinstance(each, _LOOPS) for each in path[:index]) or _suspends(
+                list(ast.walk(function))
+            )
+            found.append(
+                block._replace(
+                    loop=isinstance(node, _LOOPS),
+                    tail=range(line + 1, _last(tail) + 1) if tail else range(0),
+                    final=tail.lineno if tail else 0,
+                    indexed=frozenset() if nested else _indexed(node),
+                    tests_last=flow.tests_last(node, line),
+                    collects=flow.collected(node, function, calls),
+                    fragile=line in flow.shared or bool(flow.carried(node, function, calls)),
+                )
+            )
     return found, _Flow(function, own, inherited).depends(path[-1])
 
 
 @functools.cache
 def adds_in_a_loop(code: CodeType, line: int) -> bool:
-    """Reports whether a write adds to the value that it reads, once for each iteration of a loop.
+    """Reports whether a write adds to the value that it reads, once for each
+    iteration of a loop.
     """
     tree = _parse(code.co_filename)
-    around = [node for node in ast.walk(tree) if isinstance(node, (ast.stmt, ast.Call)) and node.lineno <= line <= _last(node)] if tree else []
-    writes = [node for node in around if isinstance(node, ast.Call) and getattr(node.func, "attr", "") in ("set", "update") and _reading(node)]
-    return any(isinstance(node, _LOOPS) for node in around) and any(isinstance(each, (ast.Add, ast.Sub)) for write in writes for each in ast.walk(write))
+    around = (
+        [
+            node
+            for node in ast.walk(tree)
+            if isinstance(node, (ast.stmt, ast.Call)) and node.lineno <= line <= _last(node)
+        ]
+        if tree
+        else []
+    )
+    writes = [
+        node
+        for node in around
+        if isinstance(node, ast.Call)
+        and getattr(node.func, "attr", "") in ("set", "update")
+        and _reading(node)
+    ]
+    return any(isinstance(node, _LOOPS) for node in around) and any(
+        isinstance(each, (ast.Add, ast.Sub)) for write in writes for each in ast.walk(write)
+    )
 
 
 def _reading(node: ast.AST) -> list[ast.Attribute]:
-    return [each for each in ast.walk(node) if isinstance(each, ast.Attribute) and each.attr in ("get", "is_set", "update")]
+    return [
+        each
+        for each in ast.walk(node)
+        if isinstance(each, ast.Attribute) and each.attr in ("get", "is_set", "update")
+    ]
 
 
 def _reads_of(function: ast.stmt, line: int) -> frozenset[int]:
     """Returns the lines that read a checkpoint through the name by which a line sets it."""
-    writes = [each for each in ast.walk(function) if isinstance(each, ast.Attribute) and each.attr in ("set", "update") and each.lineno == line]
+    writes = [
+        each
+        for each in ast.walk(function)
+        if isinstance(each, ast.Attribute)
+        and each.attr in ("set", "update")
+        and each.lineno == line
+    ]
     receivers = {_path(each.value) for each in writes}
-    return frozenset(each.lineno for each in _reading(function) if receivers == {_path(each.value)} - {""} and receivers)
+    return frozenset(
+        each.lineno
+        for each in _reading(function)
+        if receivers == {_path(each.value)} - {""} and receivers
+    )
 
 
 def _tail(path: list[ast.stmt], line: int) -> ast.stmt | None:
@@ -115,35 +166,62 @@ def _indexed(loop: ast.stmt) -> frozenset[int]:
 
     Their arguments tell the iterations apart, so they are found again wherever the loop resumes.
     """
-    if not isinstance(loop, ast.For) or not isinstance(loop.iter, ast.Call) or _path(loop.iter.func) != "range":
+    if (
+        not isinstance(loop, ast.For)
+        or not isinstance(loop.iter, ast.Call)
+        or _path(loop.iter.func) != "range"
+    ):
         return frozenset()
     lines: dict[bool, set[int]] = {True: set(), False: set()}
     for call in ast.walk(loop):
-        if isinstance(call, ast.Call) and getattr(call.func, "attr", "") not in ("result", "append"):
+        if isinstance(call, ast.Call) and getattr(call.func, "attr", "") not in (
+            "result",
+            "append",
+        ):
             arguments = [*call.args, *(each.value for each in call.keywords)]
-            lines[any(isinstance(each, ast.Name) and each.id == _path(loop.target) for each in arguments)].update(range(call.lineno, _last(call) + 1))
+            lines[
+                any(
+                    isinstance(each, ast.Name) and each.id == _path(loop.target)
+                    for each in arguments
+                )
+            ].update(range(call.lineno, _last(call) + 1))
     return frozenset(lines[True] - lines[False])
 
 
 class _Flow:
     """Which variables of a function depend on a checkpoint."""
 
-    def __init__(self, function: ast.FunctionDef | ast.AsyncFunctionDef, reads: frozenset[int], inherited: bool) -> None:
+    def __init__(
+        self,
+        function: ast.FunctionDef | ast.AsyncFunctionDef,
+        reads: frozenset[int],
+        inherited: bool,
+    ) -> None:
         self._reads = reads
         starts = Counter(node.lineno for node in ast.walk(function) if isinstance(node, ast.stmt))
         # Lines with several statements.
         self.shared = {line for line, count in starts.items() if count > 1}
         self._spelled = {node.lineno for node in _reading(function)} & self.shared
-        self._names = {node.arg for node in ast.walk(function.args) if isinstance(node, ast.arg)} if inherited else set()
+        self._names = (
+            {node.arg for node in ast.walk(function.args) if isinstance(node, ast.arg)}
+            if inherited
+            else set()
+        )
         self._assignments = assignments = list(_assignments(function))
-        while more := {name for name, value in assignments if name not in self._names and self.depends(value)}:
+        while more := {
+            name for name, value in assignments if name not in self._names and self.depends(value)
+        }:
             self._names |= more
 
     def depends(self, node: ast.stmt | ast.expr) -> bool:
         lines = {line for line in self._reads if node.lineno <= line <= _last(node)}
-        return bool(lines - self._spelled or lines and _reading(node)) or not self._names.isdisjoint(_mentions(node))
+        return bool(
+            lines - self._spelled or lines and _reading(node)
+        ) or not self._names.isdisjoint(_mentions(node))
 
-    def block(self, node: ast.stmt, outer: list[ast.stmt], calls: frozenset[int], delegated: bool) -> Block | None:
+    def block(
+        self, node: ast.stmt, outer: list[ast.stmt], calls: frozenset[int], delegated: bool
+    ) -> Block | None:
         """Returns the part of a statement around the write that a resumed function skips.
 
         delegated: a function that the statement calls both reads and sets the checkpoint.
@@ -156,22 +234,53 @@ class _Flow:
             if guards := self._guards(node, (ast.Break, ast.Return)):
                 return Block(guards[0].lineno, _last(node), False)
         elif isinstance(node, ast.While):
-            tests = [node.test, *(guard.test for guard in self._guards(node, (ast.Break, ast.Return, ast.Continue)))]
+            tests = [
+                node.test,
+                *(
+                    guard.test
+                    for guard in self._guards(node, (ast.Break, ast.Return, ast.Continue))
+                ),
+            ]
             restarts = self._restarts(node, calls)
-            if isinstance(node.test, ast.Constant) and not (delegated and restarts) and self._feeds(node, calls) or any(map(self.depends, tests)):
-                return Block(node.lineno, _last(node), not restarts and not self._polls(node, node.body))
-            exits = [each.test for each in _own_statements(node) if isinstance(each, ast.If) and isinstance(each.body[-1], (ast.Break, ast.Return))]
-            if isinstance(node.test, ast.Constant) and any(isinstance(each, ast.Call) and isinstance(each.func, ast.Name) and not each.args for test in exits for each in ast.walk(test)):
+            if (
+                isinstance(node.test, ast.Constant)
+                and not (delegated and restarts)
+                and self._feeds(node, calls)
+                or any(map(self.depends, tests))
+            ):
+                return Block(
+                    node.lineno, _last(node), not restarts and not self._polls(node, node.body)
+                )
+            exits = [
+                each.test
+                for each in _own_statements(node)
+                if isinstance(each, ast.If) and isinstance(each.body[-1], (ast.Break, ast.Return))
+            ]
+            if isinstance(node.test, ast.Constant) and any(
+                isinstance(each, ast.Call) and isinstance(each.func, ast.Name) and not each.args
+                for test in exits
+                for each in ast.walk(test)
+            ):
                 # A test such as finished() may read the checkpoint.
                 return Block(node.lineno, _last(node), False)
         elif isinstance(node, ast.If) and self.depends(node.test):
             body = node.body + node.orelse
             loop = next((each for each in reversed(outer) if isinstance(each, _LOOPS)), None)
-            repeats = _suspends(body) or isinstance(loop, _FOR) and _is_position(node.test, loop) or isinstance(loop, ast.While) and not self._restarts(loop, calls)
+            repeats = (
+                _suspends(body)
+                or isinstance(loop, _FOR)
+                and _is_position(node.test, loop)
+                or isinstance(loop, ast.While)
+                and not self._restarts(loop, calls)
+            )
             return Block(node.lineno, _last(node), repeats and not self._polls(node, body))
         elif isinstance(node, _FUNCTIONS) and self._reads:
             if guards := self._guards(node, ast.Return):
-                return Block(guards[0].lineno, _last(node), _suspends(node.body) and not self._polls(node, node.body))
+                return Block(
+                    guards[0].lineno,
+                    _last(node),
+                    _suspends(node.body) and not self._polls(node, node.body),
+                )
             if _suspends(node.body):
                 return Block(min(self._reads), _last(node), False)
         return None
@@ -186,49 +295,110 @@ class _Flow:
                 counters.add(_path(each.target))
             elif isinstance(each, ast.Assign) and _path(each.targets[0]) in _mentions(each.value):
                 counters.add(_path(each.targets[0]))
-            elif isinstance(each, ast.Call) and isinstance(each.func, ast.Attribute) and each.func.attr in ("pop", "popleft", "popitem", "remove"):
+            elif (
+                isinstance(each, ast.Call)
+                and isinstance(each.func, ast.Attribute)
+                and each.func.attr in ("pop", "popleft", "popitem", "remove")
+            ):
                 consumed.add(_path(each.func.value))
             elif isinstance(each, ast.Call) and _path(each.func) == "next" and each.args:
                 consumed.add(_path(each.args[0]))
-        uses = [loop.test, *(each for each in ast.walk(loop) if isinstance(each, ast.Subscript) or isinstance(each, ast.Call) and each.lineno in calls)]
-        return bool((consumed | counters & {name for each in uses for name in _mentions(each)}) - self._names - {""})
+        uses = [
+            loop.test,
+            *(
+                each
+                for each in ast.walk(loop)
+                if isinstance(each, ast.Subscript)
+                or isinstance(each, ast.Call)
+                and each.lineno in calls
+            ),
+        ]
+        return bool(
+            (consumed | counters & {name for each in uses for name in _mentions(each)})
+            - self._names
+            - {""}
+        )
 
     def _feeds(self, loop: ast.While, calls: frozenset[int]) -> bool:
-        """Reports whether the checkpoint reaches a call of a task in a loop, or a loop inside it.
+        """Reports whether the checkpoint reaches a call of a task in a loop, or a
+        loop inside it.
         """
-        headers = [each.iter if isinstance(each, _FOR) else each.test for each in ast.walk(loop) if isinstance(each, _LOOPS)]
-        made = [each for each in ast.walk(loop) if isinstance(each, ast.Call) and not calls.isdisjoint(range(each.lineno, _last(each) + 1))]
+        headers = [
+            each.iter if isinstance(each, _FOR) else each.test
+            for each in ast.walk(loop)
+            if isinstance(each, _LOOPS)
+        ]
+        made = [
+            each
+            for each in ast.walk(loop)
+            if isinstance(each, ast.Call)
+            and not calls.isdisjoint(range(each.lineno, _last(each) + 1))
+        ]
         return any(self.depends(each) for each in [*headers, *made])
 
     def tests_last(self, loop: ast.stmt, write: int) -> bool:
-        """Reports whether a loop can end for a reason that its first test does not see on resume.
+        """Reports whether a loop can end for a reason that its first test does not
+        see on resume.
         """
         if not isinstance(loop, _LOOPS):
             return False
-        if any(isinstance(each, (ast.Break, ast.Return)) and each.lineno >= write for each in _own_statements(loop)):
+        if any(
+            isinstance(each, (ast.Break, ast.Return)) and each.lineno >= write
+            for each in _own_statements(loop)
+        ):
             return True
-        initial = {name: value for name, value in sorted(self._assignments, key=lambda each: each[1].lineno) if value.lineno < loop.lineno}
-        changed = {name for name, value in self._assignments if loop.lineno < value.lineno <= _last(loop)}
-        return isinstance(loop, ast.While) and any(not self.depends(initial[name]) for name in _mentions(loop.test) & changed & initial.keys())
+        initial = {
+            name: value
+            for name, value in sorted(self._assignments, key=lambda each: each[1].lineno)
+            if value.lineno < loop.lineno
+        }
+        changed = {
+            name for name, value in self._assignments if loop.lineno < value.lineno <= _last(loop)
+        }
+        return isinstance(loop, ast.While) and any(
+            not self.depends(initial[name])
+            for name in _mentions(loop.test) & changed & initial.keys()
+        )
 
-    def carried(self, loop: ast.stmt, function: ast.stmt, calls: frozenset[int]) -> dict[str, ast.expr]:
+    def carried(
+        self, loop: ast.stmt, function: ast.stmt, calls: frozenset[int]
+    ) -> dict[str, ast.expr]:
         """Returns the variables, with their first values, that a loop may change for the code after
         it.
         """
         if not isinstance(loop, _LOOPS):
             return {}
-        inside, after = _mentions(loop), {each.id for each in ast.walk(function) if isinstance(each, ast.Name) and each.lineno > _last(loop)}
+        inside, after = (
+            _mentions(loop),
+            {
+                each.id
+                for each in ast.walk(function)
+                if isinstance(each, ast.Name) and each.lineno > _last(loop)
+            },
+        )
         return {
-            name: value for name, value in self._assignments
-            if value.lineno < loop.lineno and name in inside & after and not self.depends(value) and (value.lineno not in calls or value.lineno in self.shared)
-        }  # fmt: skip
+            name: value
+            for name, value in self._assignments
+            if value.lineno < loop.lineno
+            and name in inside & after
+            and not self.depends(value)
+            and (value.lineno not in calls or value.lineno in self.shared)
+        }
 
     def collected(self, loop: ast.stmt, function: ast.stmt, calls: frozenset[int]) -> str:
         """Returns one of those that evidently grows in the loop, or ""."""
         carried = self.carried(loop, function, calls)
-        grown = {_path(each.target).partition(".")[0] for each in ast.walk(loop) if isinstance(each, ast.AugAssign)}
+        grown = {
+            _path(each.target).partition(".")[0]
+            for each in ast.walk(loop)
+            if isinstance(each, ast.AugAssign)
+        }
         for each in ast.walk(loop):
-            if isinstance(each, ast.Call) and isinstance(each.func, ast.Attribute) and each.func.attr in ("append", "extend", "add", "insert"):
+            if (
+                isinstance(each, ast.Call)
+                and isinstance(each.func, ast.Attribute)
+                and each.func.attr in ("append", "extend", "add", "insert")
+            ):
                 grown.add(_path(each.func.value))
             elif isinstance(each, ast.Subscript) and isinstance(each.ctx, ast.Store):
                 grown.add(_path(each))
@@ -240,16 +410,28 @@ class _Flow:
         It then has an exit that does not depend on the checkpoint, which only counts the tries.
         """
         exits = (ast.Break, ast.Return)
-        conditions = [each for each in _own_statements(node) if isinstance(each, ast.If) and not self.depends(each.test)]
-        return _suspends(body) and any(isinstance(each, exits) for condition in conditions for each in ast.walk(condition))
+        conditions = [
+            each
+            for each in _own_statements(node)
+            if isinstance(each, ast.If) and not self.depends(each.test)
+        ]
+        return _suspends(body) and any(
+            isinstance(each, exits) for condition in conditions for each in ast.walk(condition)
+        )
 
-    def _guards(self, loop: ast.stmt, exits: type[ast.stmt] | tuple[type[ast.stmt], ...]) -> list[ast.If]:
-        """Returns the conditions in a loop that depend on the checkpoint and leave the iteration.
+    def _guards(
+        self, loop: ast.stmt, exits: type[ast.stmt] | tuple[type[ast.stmt], ...]
+    ) -> list[ast.If]:
+        """Returns the conditions in a loop that depend on the checkpoint and leave
+        the iteration.
         """
         return [
-            node for node in _own_statements(loop)
-            if isinstance(node, ast.If) and self.depends(node.test) and any(isinstance(each, exits) for each in node.body + node.orelse)
-        ]  # fmt: skip
+            node
+            for node in _own_statements(loop)
+            if isinstance(node, ast.If)
+            and self.depends(node.test)
+            and any(isinstance(each, exits) for each in node.body + node.orelse)
+        ]
 
 
 def _own_statements(parent: ast.AST) -> Iterator[ast.AST]:
@@ -266,11 +448,18 @@ def _assignments(function: ast.AST) -> Iterator[tuple[str, ast.expr]]:
         targets: list[ast.expr]
         if isinstance(node, ast.Assign):
             targets, value = node.targets, node.value
-        elif isinstance(node, (ast.AugAssign, ast.AnnAssign, ast.NamedExpr)) and node.value is not None:
+        elif (
+            isinstance(node, (ast.AugAssign, ast.AnnAssign, ast.NamedExpr))
+            and node.value is not None
+        ):
             targets, value = [node.target], node.value
         elif isinstance(node, _FOR):
             targets, value = [node.target], node.iter
-        elif isinstance(node, ast.Expr) and isinstance(node.value, ast.Call) and isinstance(node.value.func, ast.Attribute):
+        elif (
+            isinstance(node, ast.Expr)
+            and isinstance(node.value, ast.Call)
+            and isinstance(node.value.func, ast.Attribute)
+        ):
             targets, value = [node.value.func.value], node.value  # a method may change its object
         else:
             continue
@@ -290,7 +479,11 @@ def _path(node: ast.AST) -> str:
         return node.id
     if isinstance(node, (ast.Subscript, ast.Starred)):
         return _path(node.value)
-    return f"{base}.{node.attr}" if isinstance(node, ast.Attribute) and (base := _path(node.value)) else ""
+    return (
+        f"{base}.{node.attr}"
+        if isinstance(node, ast.Attribute) and (base := _path(node.value))
+        else ""
+    )
 
 
 def _is_position(test: ast.expr, loop: ast.For | ast.AsyncFor) -> bool:
@@ -302,7 +495,11 @@ def _is_position(test: ast.expr, loop: ast.For | ast.AsyncFor) -> bool:
         return not _mentions(test).isdisjoint(_mentions(loop.target))
     index = loop.target.elts[0] if isinstance(loop.target, ast.Tuple) else loop.target
     counts = isinstance(loop.iter, ast.Call) and _path(loop.iter.func) in ("range", "enumerate")
-    return counts and isinstance(test, ast.Compare) and _path(index) in map(_path, [test.left, *test.comparators])
+    return (
+        counts
+        and isinstance(test, ast.Compare)
+        and _path(index) in map(_path, [test.left, *test.comparators])
+    )
 
 
 def _is_limited(items: ast.expr) -> bool:
@@ -312,7 +509,11 @@ def _is_limited(items: ast.expr) -> bool:
 
 def _suspends(body: Sequence[ast.AST]) -> bool:
     """Reports whether a block calls suspend() unconditionally, which makes it a loop."""
-    calls = [each.value for each in body if isinstance(each, (ast.Expr, ast.Return)) and isinstance(each.value, ast.Call)]
+    calls = [
+        each.value
+        for each in body
+        if isinstance(each, (ast.Expr, ast.Return)) and isinstance(each.value, ast.Call)
+    ]
     return any(_path(call.func).rpartition(".")[2] == "suspend" for call in calls)
 
 

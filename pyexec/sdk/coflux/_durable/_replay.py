@@ -17,11 +17,13 @@ if TYPE_CHECKING:
     from coflux._target import Target
 
 _LOST_VARIABLE = (
-    "{} has resumed behind the turns of a loop that its checkpoint had completed, so the variable {!r} lacks what those turns collected. "
-    "Keep it in a checkpoint too, or remove the checkpoint: a durable workflow finds its calls without one."
+    "{} has resumed behind the turns of a loop that its checkpoint had completed, so the variable"
+    " {!r} lacks what those turns collected. Keep it in a checkpoint too, or remove the checkpoint:"
+    " a durable workflow finds its calls without one."
 )
 
 _watcher: Watcher | None = None
+
 
 def begin(context: Context, target: Target[..., Any], given: dict[str, Any]) -> None:
     """Gives the context its history. given is pyexec.History."""
@@ -30,7 +32,9 @@ def begin(context: Context, target: Target[..., Any], given: dict[str, Any]) -> 
         if target.strict:
             raise RuntimeError(f"strict=True cannot be enforced: {reason}")
         return
-    context.history = history = History(context, given, getattr(unwrapped(target.fn), "__code__", None))
+    context.history = history = History(
+        context, given, getattr(unwrapped(target.fn), "__code__", None)
+    )
     if context.is_workflow and history.strict != target.strict:
         history.strict = target.strict
         history.flush({"strict": target.strict})
@@ -58,6 +62,10 @@ def _hook_timers(_: str, asyncio: ModuleType) -> None:
         from coflux._durable import _event_order
 
         order = _event_order.of(loop)
-        return call_at(loop, when, callback, *args, context=context) if order is None else order.timer(when, callback, args, context)
+        return (
+            call_at(loop, when, callback, *args, context=context)
+            if order is None
+            else order.timer(when, callback, args, context)
+        )
 
     asyncio.BaseEventLoop.call_at = ordered

@@ -12,7 +12,13 @@ if TYPE_CHECKING:
     from typing import Any
 
 # The modules that call the user's code: this package, event loops and thread pools.
-_CALLERS = ("coflux._runtime._execute", "asyncio.events", "concurrent.futures.thread", "multiprocessing.pool", "threading")
+_CALLERS = (
+    "coflux._runtime._execute",
+    "asyncio.events",
+    "concurrent.futures.thread",
+    "multiprocessing.pool",
+    "threading",
+)
 
 
 def stack() -> list[FrameType]:
@@ -36,7 +42,11 @@ class Snapshot:
     def __init__(self, frames: list[FrameType]) -> None:
         asyncio = sys.modules.get("asyncio")
         self.frames, self._thread = frames, get_ident()
-        self._task = asyncio.current_task() if asyncio is not None and asyncio._get_running_loop() is not None else None
+        self._task = (
+            asyncio.current_task()
+            if asyncio is not None and asyncio._get_running_loop() is not None
+            else None
+        )
 
     def live(self) -> list[FrameType]:
         """Returns those whose functions have not returned yet."""

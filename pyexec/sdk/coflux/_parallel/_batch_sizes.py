@@ -41,7 +41,11 @@ class Sizes:
         with _lock:
             if context.maps == 0:
                 _claimed.clear()  # the process may have run another execution
-            self._position = context.maps if context.history is None else context.history.map_number(context.maps)
+            self._position = (
+                context.maps
+                if context.history is None
+                else context.history.map_number(context.maps)
+            )
             context.maps = self._position + 1
         self._owner = ""
         self._slot: int | None = None
@@ -49,20 +53,27 @@ class Sizes:
         self.inherited = 0  # the steps for which an earlier attempt has chosen sizes
 
     def load(self, target: str, first: tuple[Any, ...]) -> None:
-        """Reads the sizes that earlier attempts have used, given the arguments of the first call.
+        """Reads the sizes that earlier attempts have used, given the arguments of
+        the first call.
         """
         from zlib import crc32
 
         prefix = f"{crc32(ascii((target, _outline(first, 3))).encode()):x}."
         self._owner = f"{prefix}{self._position}"
         with _lock:
-            similar = {owner: slot for owner, slot in _owners() if owner.startswith(prefix) and slot not in _claimed}
+            similar = {
+                owner: slot
+                for owner, slot in _owners()
+                if owner.startswith(prefix) and slot not in _claimed
+            }
             self._slot = similar.get(self._owner, min(similar.values(), default=None))
             if self._slot is not None:
                 _claimed.add(self._slot)
             # Only the first item may have changed.
             slot = self._position if self._slot is None else self._slot
-            self._known = (0,) if self._slot is None and slot in _claimed else _shared(slot).get(slot, (0,))
+            self._known = (
+                (0,) if self._slot is None and slot in _claimed else _shared(slot).get(slot, (0,))
+            )
         self.inherited = self._known[-1]
         if self.inherited and self._owner not in similar:
             self.set(self._known)
@@ -76,8 +87,13 @@ class Sizes:
             if self._slot is None:
                 self._slot = self._free_slot()
                 _claimed.add(self._slot)
-            others = {key: value for key, value in _shared(self._slot).items() if value != self._slot}
-            _checkpoints.store(f"{_PREFIX}{self._slot // MAPS_PER_CHECKPOINT}", {**others, self._slot: known, self._owner: self._slot})
+            others = {
+                key: value for key, value in _shared(self._slot).items() if value != self._slot
+            }
+            _checkpoints.store(
+                f"{_PREFIX}{self._slot // MAPS_PER_CHECKPOINT}",
+                {**others, self._slot: known, self._owner: self._slot},
+            )
             self._known = known
 
     def _free_slot(self) -> int:
@@ -97,8 +113,17 @@ def _shared(slot: int) -> dict[Any, Any]:
 
 def _owners() -> list[tuple[str, int]]:
     """Returns the owner of each slot that has one, with the slot."""
-    names = [name for name in list(_context.current().checkpoints) if name.startswith(_PREFIX) and name[len(_PREFIX) :].isdigit()]
-    return [(key, slot) for name in names for key, slot in _checkpoints.read(name, {}).items() if isinstance(key, str)]
+    names = [
+        name
+        for name in list(_context.current().checkpoints)
+        if name.startswith(_PREFIX) and name[len(_PREFIX) :].isdigit()
+    ]
+    return [
+        (key, slot)
+        for name in names
+        for key, slot in _checkpoints.read(name, {}).items()
+        if isinstance(key, str)
+    ]
 
 
 def _outline(value: object, depth: int) -> object:
@@ -109,7 +134,15 @@ def _outline(value: object, depth: int) -> object:
         return value % (1 << 64)
     if depth and isinstance(value, (list, tuple)):
         return [_outline(part, depth - 1) for part in value[:8]]
-    fields = value if isinstance(value, dict) else vars(value) if hasattr(type(value), "__dataclass_fields__") and hasattr(value, "__dict__") else None
+    fields = (
+        value
+        if isinstance(value, dict)
+        else (
+            vars(value)
+            if hasattr(type(value), "__dataclass_fields__") and hasattr(value, "__dict__")
+            else None
+        )
+    )
     if depth and fields is not None:
         return [_outline(pair, depth) for pair in islice(fields.items(), 8)]
     return type(value).__name__

@@ -34,7 +34,12 @@ def unbatchable_reason(target: Target[..., Any]) -> str:
         "it has the option defer": options.defer is not None,
         "it is recurrent": "recurrent" in options.flags,
         "it has a delay": options.delay_ms > 0,
-        "it has a memo": bool(options.memo) or options.memo is None and _context.active() and _context.current().memo,
+        "it has a memo": (
+            bool(options.memo)
+            or options.memo is None
+            and _context.active()
+            and _context.current().memo
+        ),
         "it has a rate": any("rate" in bound for _, bound in target.shared),
         "its concurrency depends on an argument": any("{" in name for name, _ in target.shared),
         "it has a CPU time limit": "cpu" in target.limits,
@@ -52,11 +57,15 @@ def with_one_retry_less(target: Target[..., Any]) -> Target[..., Any]:
     pause = target._with(delay=retries.backoff[0])
     if retries.limit is None:
         return pause
-    return pause._with(retries=Retries(retries.limit - 1, backoff=retries.backoff, when=retries.when))
+    return pause._with(
+        retries=Retries(retries.limit - 1, backoff=retries.backoff, when=retries.when)
+    )
 
 
 def estimate_size(value: Any) -> int:
-    """Estimates the size of a value in bytes. Collections are extrapolated from their first items.
+    """Estimates the size of a value in bytes.
+
+    Collections are extrapolated from their first items.
     """
     if is_reference(value):
         return MAX_BATCH_BYTES // MAX_REFERENCES

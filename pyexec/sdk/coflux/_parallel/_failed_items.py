@@ -24,7 +24,9 @@ MAX_RECORDED = 100
 class FailedItem:
     """An item that has failed in a batch and has no retries left."""
 
-    def __init__(self, batch: str, failure: dict[str, Any], handle: _handles.Execution[Any] | None) -> None:
+    def __init__(
+        self, batch: str, failure: dict[str, Any], handle: _handles.Execution[Any] | None
+    ) -> None:
         self._batch, self._failure, self.handle = batch, failure, handle
         self.refusal = ""
 
@@ -63,7 +65,9 @@ class FailedItems:
         """Whether further failures get no step."""
         return self._count >= MAX_RECORDED
 
-    def submit(self, batch: str, index: int, args: tuple[Any, ...], failure: dict[str, Any]) -> FailedItem:
+    def submit(
+        self, batch: str, index: int, args: tuple[Any, ...], failure: dict[str, Any]
+    ) -> FailedItem:
         """Reports a failure, without waiting for the answer."""
         unrecorded = self.full
         self._count += 1
@@ -81,19 +85,31 @@ class FailedItems:
         for item in items:
             if not item.has_step() and item.refusal and not self._warned:
                 self._warned = True
-                why = "the leader runs a version before 0.2.0" if '"item"' in item.refusal else item.refusal
-                _context.current().log(4, f"Failed items of {self._target.name} cannot be rerun or repaired alone: {why}", {})
+                why = (
+                    "the leader runs a version before 0.2.0"
+                    if '"item"' in item.refusal
+                    else item.refusal
+                )
+                _context.current().log(
+                    4,
+                    f"Failed items of {self._target.name} cannot be rerun or repaired alone: {why}",
+                    {},
+                )
 
 
 def _is_first_attempt() -> bool:
     return _context.current().execution_id.endswith(":1")
 
 
-def submit(target: Target[..., Any], args: tuple[Any, ...], **params: object) -> _handles.Execution[Any]:
+def submit(
+    target: Target[..., Any], args: tuple[Any, ...], **params: object
+) -> _handles.Execution[Any]:
     """Submits a call as Target.submit does, with more parameters for the node."""
     context, source = _context.current(), f"{target.name}() was given"
     packed = target.parameters.pack(target.name, args, {})
-    return target._send(context, [context.serialize(value, source, keyed=True) for value in packed], **params)
+    return target._send(
+        context, [context.serialize(value, source, keyed=True) for value in packed], **params
+    )
 
 
 def repaired(target: Target[..., Any]) -> list[int]:

@@ -66,7 +66,13 @@ class _Part:
 
     __slots__ = ("first", "items", "seconds", "cost", "handle", "since", "problem", "alone")
 
-    def __init__(self, first: int, items: list[tuple[Any, ...]], seconds: float = BATCH_SECONDS, cost: int = 0) -> None:
+    def __init__(
+        self,
+        first: int,
+        items: list[tuple[Any, ...]],
+        seconds: float = BATCH_SECONDS,
+        cost: int = 0,
+    ) -> None:
         self.first, self.items, self.seconds, self.cost = first, items, seconds, cost
         self.handle: Execution[Any] | None = None
         self.since = time.monotonic()
@@ -75,7 +81,13 @@ class _Part:
 
 
 class ParallelMap:
-    def __init__(self, target: Target[..., Any], iterables: tuple[Iterable[Any], ...], chunksize: int | None, return_exceptions: bool) -> None:
+    def __init__(
+        self,
+        target: Target[..., Any],
+        iterables: tuple[Iterable[Any], ...],
+        chunksize: int | None,
+        return_exceptions: bool,
+    ) -> None:
         check(target, chunksize)
         if problem := target.problem():
             raise TypeError(problem)
@@ -87,7 +99,12 @@ class ParallelMap:
         self._context = _context.current()
         self._return = return_exceptions
         self._chunksize = chunksize
-        self._unbatched = chunksize == 1 or bool(_batching.unbatchable_reason(target)) or not chunksize and self._context.maps >= MAX_BATCHED_MAPS
+        self._unbatched = (
+            chunksize == 1
+            or bool(_batching.unbatchable_reason(target))
+            or not chunksize
+            and self._context.maps >= MAX_BATCHED_MAPS
+        )
         self._batched, self._retried = target, target
         if not self._unbatched:
             self._batched = target._with(retries=0)
@@ -143,7 +160,9 @@ class ParallelMap:
     # Submission. It runs in its own thread if the items come from a generator or a stream.
 
     def _submit(self, wait: bool) -> None:
-        """Submits steps while the window has room. With wait, it continues until the items run out.
+        """Submits steps while the window has room.
+
+        With wait, it continues until the items run out.
         """
         while not self._ended:
             try:
@@ -175,7 +194,11 @@ class ParallelMap:
                 if item is not None:
                     size = sum(map(_batching.estimate_size, item)) + (size if self._pending else 0)
                     self._pending.append(item)
-                if item is None or len(self._pending) >= self._size or size > _batching.MAX_BATCH_BYTES:
+                if (
+                    item is None
+                    or len(self._pending) >= self._size
+                    or size > _batching.MAX_BATCH_BYTES
+                ):
                     self._weight = size / max(1, len(self._pending))
                     self._submit_pending()
                     if item is None:
@@ -225,7 +248,14 @@ class ParallelMap:
             self._sizes.inherited = 0
             known = [entry for entry in self._sizes.get()[:-1] if entry[0] < self._submitted]
             self._settled = self._submitted + 1 + MIN_SAMPLES
-            self._sizes.set((*known, (self._submitted, len(self._pending)), (self._submitted + 1, 1), self._settled))
+            self._sizes.set(
+                (
+                    *known,
+                    (self._submitted, len(self._pending)),
+                    (self._submitted + 1, 1),
+                    self._settled,
+                )
+            )
             self._size, self._ordinary = 1, False
             self._submit_pending()
 
@@ -237,20 +267,37 @@ class ParallelMap:
         """Returns the credits that a step takes: large batches count as several steps."""
         if self._size == 1:
             return 1
-        return min(max(1, self._size * self._steps // MAX_PENDING_ITEMS, int(self._size * self._weight) * self._steps // MAX_PENDING_BYTES), INITIAL_WINDOW)
+        return min(
+            max(
+                1,
+                self._size * self._steps // MAX_PENDING_ITEMS,
+                int(self._size * self._weight) * self._steps // MAX_PENDING_BYTES,
+            ),
+            INITIAL_WINDOW,
+        )
 
     def _resize(self) -> None:
         if self._sizes is None or self._submitted < max(self._settled, INITIAL_WINDOW):
             return
         known = self._sizes.get()  # (first step, size) pairs, then the end of the last one
         if self._submitted >= known[-1]:
-            size, steps = self._next_size() if len(known) < MAX_SIZE_CHANGES else (1, STEPS_PER_SIZE)
-            similar = len(known) > 1 and (size == known[-2][1] or known[-2][1] / 2 < size < known[-2][1] * 2)
-            known = (*known[:-1], *(() if similar else ((self._submitted, size),)), self._submitted + steps)
+            size, steps = (
+                self._next_size() if len(known) < MAX_SIZE_CHANGES else (1, STEPS_PER_SIZE)
+            )
+            similar = len(known) > 1 and (
+                size == known[-2][1] or known[-2][1] / 2 < size < known[-2][1] * 2
+            )
+            known = (
+                *known[:-1],
+                *(() if similar else ((self._submitted, size),)),
+                self._submitted + steps,
+            )
             self._sizes.set(known)
         size = next(size for start, size in reversed(known[:-1]) if start <= self._submitted)
         self._size, self._ordinary = abs(size), size == UNBATCHED
-        self._settled = next((start for start, _ in known[:-1] if start > self._submitted), known[-1])
+        self._settled = next(
+            (start for start, _ in known[:-1] if start > self._submitted), known[-1]
+        )
 
     def _begin(self, sizes: Sizes, first: tuple[Any, ...]) -> bool:
         """Decides whether the first steps are batches, and stores the decision with the sizes."""
@@ -258,8 +305,14 @@ class ParallelMap:
         known = sizes.get()
         # Only a decision for batches is stored, so a resumed durable step must not decide
         # differently.
-        resumed = (self._context.history is not None or self._context.no_history) and not self._context.execution_id.endswith(":1")
-        if len(known) == 1 and (self._context.import_seconds() > QUICK_CALL and not resumed or "gpu" in self._target.needs):
+        resumed = (
+            self._context.history is not None or self._context.no_history
+        ) and not self._context.execution_id.endswith(":1")
+        if len(known) == 1 and (
+            self._context.import_seconds() > QUICK_CALL
+            and not resumed
+            or "gpu" in self._target.needs
+        ):
             # GPUs are chosen before the import.
             known = ((0, 1), INITIAL_WINDOW)
             sizes.set(known)
@@ -274,7 +327,13 @@ class ParallelMap:
         if self._closed >= MIN_SAMPLES and (self._measured or self._item_seconds < QUICK_CALL):
             if self._shared and self._item_seconds > SLOW_CALL:
                 return UNBATCHED, STEPS_PER_SIZE
-            return min(max(1, int(self._seconds() / max(self._item_seconds, self._pause))), MAX_BATCH_SIZE), STEPS_PER_SIZE
+            return (
+                min(
+                    max(1, int(self._seconds() / max(self._item_seconds, self._pause))),
+                    MAX_BATCH_SIZE,
+                ),
+                STEPS_PER_SIZE,
+            )
         if self._closed >= MIN_SAMPLES and not self._tried:
             self._tried = True
             return 2, 1
@@ -291,7 +350,11 @@ class ParallelMap:
         settings: dict[str, object] = {"first": part.first}
         if len(part.items[0]) == 1 and self._target.parameters.simple:
             settings["single"] = True
-        if alone := [index - part.first for index in self._repaired if 0 <= index - part.first < len(part.items)]:
+        if alone := [
+            index - part.first
+            for index in self._repaired
+            if 0 <= index - part.first < len(part.items)
+        ]:
             settings["alone"] = alone
         if not self._chunksize:
             settings["seconds"] = BATCH_OVERRUN_FACTOR * part.seconds
@@ -299,7 +362,14 @@ class ParallelMap:
         if options.timeout_ms:
             settings["timeout"] = limit = options.timeout_ms / 1000
             # The executor enforces the timeout of each call. This one catches a stuck process.
-            target = target._with(timeout=10 + (limit * self._chunksize if self._chunksize else limit + BATCH_OVERRUN_FACTOR * part.seconds))
+            target = target._with(
+                timeout=10
+                + (
+                    limit * self._chunksize
+                    if self._chunksize
+                    else limit + BATCH_OVERRUN_FACTOR * part.seconds
+                )
+            )
         part.handle = target._submit_batch(part.items, settings)
         return part
 
@@ -311,7 +381,9 @@ class ParallelMap:
         waited = 0.0
         while not self._parts:
             try:
-                part = self._queue.get(timeout=None if self._direct or self._sizes is None else BATCH_SECONDS)
+                part = self._queue.get(
+                    timeout=None if self._direct or self._sizes is None else BATCH_SECONDS
+                )
             except Empty:
                 waited += BATCH_SECONDS
                 self._flush_partial(waited)
@@ -332,8 +404,15 @@ class ParallelMap:
             raise
         except Exception as exc:
             self._close(part)
-            if not part.alone and self._target.options.retries is not None and not isinstance(exc, _errors.ExecutionCancelled):
-                parts = [self._start(_Part(part.first + i, [item]), self._retried) for i, item in enumerate(part.items)]
+            if (
+                not part.alone
+                and self._target.options.retries is not None
+                and not isinstance(exc, _errors.ExecutionCancelled)
+            ):
+                parts = [
+                    self._start(_Part(part.first + i, [item]), self._retried)
+                    for i, item in enumerate(part.items)
+                ]
                 for each in parts:
                     yield from self._results_of(each)
                 return
@@ -361,7 +440,11 @@ class ParallelMap:
         if not failures:
             yield from results
             return
-        again = {position: self._resubmit(part, position, failure) for position, failure in failures.items() if not self._is_final(failure)}
+        again = {
+            position: self._resubmit(part, position, failure)
+            for position, failure in failures.items()
+            if not self._is_final(failure)
+        }
         failed = self._unread = self._report(part, failures)
         for position, value in enumerate(results):
             if position in again:
@@ -378,7 +461,10 @@ class ParallelMap:
 
     def _is_final(self, failure: dict[str, Any]) -> bool:
         """Reports whether an item has failed in its batch, and is not retried."""
-        retried = self._target.options.retries is not None and failure.get("error", {}).get("retryable") is not False
+        retried = (
+            self._target.options.retries is not None
+            and failure.get("error", {}).get("retryable") is not False
+        )
         return failure["status"] != "alone" and not retried
 
     def _resubmit(self, batch: _Part, position: int, failure: dict[str, Any]) -> _Part:
@@ -387,16 +473,23 @@ class ParallelMap:
         part = _Part(batch.first + position, [()])
         part.alone = True
         target = self._target if failure["status"] == "alone" else self._retried
-        part.handle = _failed_items.submit(target, batch.items[position], item={"batch": batch.handle.id, "index": part.first})
+        part.handle = _failed_items.submit(
+            target, batch.items[position], item={"batch": batch.handle.id, "index": part.first}
+        )
         self._open.add(part)
         return part
 
-    def _report(self, batch: _Part, failures: dict[int, dict[str, Any]]) -> dict[int, _failed_items.FailedItem]:
-        """Creates steps for the items that have failed permanently, and returns them by position.
+    def _report(
+        self, batch: _Part, failures: dict[int, dict[str, Any]]
+    ) -> dict[int, _failed_items.FailedItem]:
+        """Creates steps for the items that have failed permanently, and returns them
+        by position.
         """
         assert batch.handle is not None
         failed = {
-            position: self._failed.submit(batch.handle.id, batch.first + position, batch.items[position], failure)
+            position: self._failed.submit(
+                batch.handle.id, batch.first + position, batch.items[position], failure
+            )
             for position, failure in failures.items()
             if self._is_final(failure)
         }
@@ -424,7 +517,10 @@ class ParallelMap:
     def _continue(self, part: _Part, done: int) -> None:
         """Resubmits the items that the batch had no time for, in smaller batches."""
         size = min(max(1, int(part.seconds / self._item_seconds)), MAX_BATCH_SIZE)
-        rest = [_Part(part.first + i, part.items[i : i + size], part.seconds) for i in range(done, len(part.items), size)]
+        rest = [
+            _Part(part.first + i, part.items[i : i + size], part.seconds)
+            for i in range(done, len(part.items), size)
+        ]
         for each in rest:
             self._start(each)
         self._parts.extendleft(reversed(rest))
@@ -440,7 +536,11 @@ class ParallelMap:
         if _context.suspense_timeout_ms.get() is not None:
             # The caller is suspended if it takes longer.
             return part.handle.result()
-        timeout = WIDEN_TIMEOUT + (IMPORT_TIME_FACTOR * self._context.import_seconds() if self._shared and not self._measured else 0)
+        timeout = WIDEN_TIMEOUT + (
+            IMPORT_TIME_FACTOR * self._context.import_seconds()
+            if self._shared and not self._measured
+            else 0
+        )
         while not self._ended and self._steps < MAX_WINDOW:
             if _has_ended(part.handle, timeout):
                 break
@@ -479,7 +579,11 @@ class ParallelMap:
         if part.alone:
             elapsed = time.monotonic() - part.since + 1e-9
             self._item_seconds = min(self._item_seconds or elapsed, elapsed)
-            if self._steps < FULL_WINDOW and self._closed >= MIN_SAMPLES and (self._unbatched or self._measured and self._item_seconds > BATCH_SECONDS / 2):
+            if (
+                self._steps < FULL_WINDOW
+                and self._closed >= MIN_SAMPLES
+                and (self._unbatched or self._measured and self._item_seconds > BATCH_SECONDS / 2)
+            ):
                 # There will be no batches.
                 self._widen(FULL_WINDOW)
         if _context.active() and part.handle is not None:
@@ -512,11 +616,15 @@ def _peek(handle: Execution[Any]) -> Any:
 
 
 def check(target: Target[..., Any], chunksize: int | None) -> None:
-    if chunksize is not None and (not isinstance(chunksize, int) or isinstance(chunksize, bool) or chunksize < 1):
+    if chunksize is not None and (
+        not isinstance(chunksize, int) or isinstance(chunksize, bool) or chunksize < 1
+    ):
         raise ValueError(f"chunksize is a number from 1, or None, not {chunksize!r}")
     problem = "" if chunksize in (None, 1) else _batching.unbatchable_reason(target)
     if problem:
-        raise ValueError(f"{target.name} cannot be called in batches, because {problem}. Leave chunksize out")
+        raise ValueError(
+            f"{target.name} cannot be called in batches, because {problem}. Leave chunksize out"
+        )
 
 
 def warn_if_uneven(name: str, iterables: tuple[object, ...]) -> None:
@@ -524,7 +632,10 @@ def warn_if_uneven(name: str, iterables: tuple[object, ...]) -> None:
     lengths = [len(each) for each in iterables if isinstance(each, (list, tuple, str))]
     if len(set(lengths)) > 1:
         sizes = " and ".join(map(str, lengths))
-        text = f"{name}.map() was given {sizes} items, and leaves out those after {min(lengths)}. To give each call the same value, write itertools.repeat(value)"
+        text = (
+            f"{name}.map() was given {sizes} items, and leaves out those after {min(lengths)}. To"
+            " give each call the same value, write itertools.repeat(value)"
+        )
         print(text, file=sys.stderr)
 
 

@@ -35,7 +35,12 @@ MAX_RESULT_BYTES = 32 << 20
 _IMMUTABLE = frozenset((str, int, float, bool, bytes, type(None)))
 
 
-def run(context: Context, target: _target.Target[..., Any], items: Sequence[Any], settings: dict[str, Any]) -> dict[str, object]:
+def run(
+    context: Context,
+    target: _target.Target[..., Any],
+    items: Sequence[Any],
+    settings: dict[str, Any],
+) -> dict[str, object]:
     """Runs the calls and returns a wire value with the results in order and the failures by
     position.
 
@@ -51,13 +56,17 @@ def run(context: Context, target: _target.Target[..., Any], items: Sequence[Any]
     alone = settings.get("alone", ())
     for position, packed in enumerate(items):
         calls.make([packed] if single else packed, position in alone)
-        if seconds is not None and (time.monotonic() - calls.began >= seconds or calls.size > MAX_RESULT_BYTES):
+        if seconds is not None and (
+            time.monotonic() - calls.began >= seconds or calls.size > MAX_RESULT_BYTES
+        ):
             break
     return calls.end()
 
 
 class _Calls:
-    def __init__(self, context: Context, target: _target.Target[..., Any], first: int, timeout: float | None) -> None:
+    def __init__(
+        self, context: Context, target: _target.Target[..., Any], first: int, timeout: float | None
+    ) -> None:
         self._context, self._target, self._first, self._timeout = context, target, first, timeout
         self._results: list[object] = []
         self._failures: dict[int, dict[str, Any]] = {}
@@ -81,7 +90,11 @@ class _Calls:
             if alone:
                 raise NeedsOwnStep
             packed = [_isolate(argument)[0] for argument in packed]
-            value = copy_context().run(_target.run, self._target.fn, *self._target.parameters.unpack(self._target.name, packed))
+            value = copy_context().run(
+                _target.run,
+                self._target.fn,
+                *self._target.parameters.unpack(self._target.name, packed),
+            )
             self._context.settle()
             value, size = _isolate(value)
         except NeedsOwnStep:
@@ -89,8 +102,14 @@ class _Calls:
         except BaseException as exc:
             if os.getpid() != self._context.channel.pid:
                 raise
-            if not isinstance(exc, SystemExit) or exc.code or isinstance(exc, _errors.ExecutionError):
-                failure = self._failed(len(self._results), exc, _encoder.format_call(self._target.name, packed))
+            if (
+                not isinstance(exc, SystemExit)
+                or exc.code
+                or isinstance(exc, _errors.ExecutionError)
+            ):
+                failure = self._failed(
+                    len(self._results), exc, _encoder.format_call(self._target.name, packed)
+                )
         if os.getpid() != self._context.channel.pid:
             # A child forked by user code has returned from the call. It is not the execution.
             _shutdown.exit_process()
@@ -119,16 +138,25 @@ class _Calls:
                 try:
                     self._context.serialize(value, f"{self._target.name}() returned")
                 except Exception as exc:
-                    self._results[position], self._failures[position] = None, self._failed(position, exc)
+                    self._results[position], self._failures[position] = (
+                        None,
+                        self._failed(position, exc),
+                    )
             return self._serialize()
 
     def _serialize(self) -> dict[str, object]:
         # If so, the item's own step decides its outcome.
         retried = self._target.options.retries is not None
         self._context.failed_items = sum(
-            failure["status"] != "alone" and (not retried or failure["error"].get("retryable") is False) for failure in self._failures.values()
+            failure["status"] != "alone"
+            and (not retried or failure["error"].get("retryable") is False)
+            for failure in self._failures.values()
         )
-        found = {"results": self._results, "failures": self._failures, "seconds": round(time.monotonic() - self.began, 6)}
+        found = {
+            "results": self._results,
+            "failures": self._failures,
+            "seconds": round(time.monotonic() - self.began, 6),
+        }
         return self._context.serialize(found, f"{self._target.name}() returned")
 
     def _failed(self, position: int, exc: BaseException, call: str = "") -> dict[str, Any]:
@@ -138,8 +166,13 @@ class _Calls:
         error = _traceback.describe(exc, self._target)
         if not self._failures:  # once is enough
             self._context.explain(exc)
-        self._context.log(5, f"{where}{call and f', {call}'}: {error['type']}: {error['message']}", {})
-        return {"status": "error", "error": {**error, "where": f"{call or self._target.name}, {where}"}}
+        self._context.log(
+            5, f"{where}{call and f', {call}'}: {error['type']}: {error['message']}", {}
+        )
+        return {
+            "status": "error",
+            "error": {**error, "where": f"{call or self._target.name}, {where}"},
+        }
 
     def _reset(self) -> None:
         """Provides an empty working directory, unless the module chose one, and restores seeded
@@ -150,7 +183,9 @@ class _Calls:
         elif self._clean is None or self._directory_stamp() != self._clean:
             os.chdir(self._directory)
             if _missing_paths.listdir():
-                self._directory = os.path.join(self._root, f"item-{self._first + len(self._results)}")
+                self._directory = os.path.join(
+                    self._root, f"item-{self._first + len(self._results)}"
+                )
                 os.mkdir(self._directory)
                 os.chdir(self._directory)
             self._clean = self._directory_stamp()
@@ -165,7 +200,11 @@ class _Calls:
             found = os.stat(".")
         except OSError:  # it was removed
             return None
-        return None if time.time_ns() - found.st_mtime_ns < 20_000_000 else (found.st_ino, found.st_mtime_ns)
+        return (
+            None
+            if time.time_ns() - found.st_mtime_ns < 20_000_000
+            else (found.st_ino, found.st_mtime_ns)
+        )
 
     def _enforce_timeout(self) -> None:
         """Ends the process when a call times out, after sending the results so far."""
@@ -208,6 +247,10 @@ def _seeded() -> list[Callable[[], object]]:
     fork_safety = sys.modules.get("coflux._runtime._fork_safety")
     for name in getattr(fork_safety, "_seeded", ()):
         module: Any = sys.modules[name]
-        get, put = (module.getstate, module.setstate) if name == "random" else (module.get_state, module.set_state)
+        get, put = (
+            (module.getstate, module.setstate)
+            if name == "random"
+            else (module.get_state, module.set_state)
+        )
         found.append(lambda put=put, state=get(): put(state))  # type: ignore[misc]
     return found

@@ -24,7 +24,18 @@ _CALLS = {"x86_64": (56, 3), "aarch64": (220, 4)}
 
 
 # The libraries that standard library extensions link to.
-_PLAIN = ("libcrypto", "libssl", "libsqlite3", "libz", "libbz2", "liblzma", "libffi", "libexpat", "libuuid", "libm.")
+_PLAIN = (
+    "libcrypto",
+    "libssl",
+    "libsqlite3",
+    "libz",
+    "libbz2",
+    "liblzma",
+    "libffi",
+    "libexpat",
+    "libuuid",
+    "libm.",
+)
 
 
 def libraries() -> set[str]:
@@ -70,7 +81,11 @@ def sibling(warmup_runs: int) -> Callable[[], int] | None:
     raw.restype = ctypes.c_long
     arguments = [ctypes.c_long(value) for value in (call[0], _FLAGS, 0, 0, 0, 0)]
     arguments[1 + call[1]] = ctypes.c_long(thread.value)
-    before, in_child, in_parent = python.PyOS_BeforeFork, python.PyOS_AfterFork_Child, python.PyOS_AfterFork_Parent
+    before, in_child, in_parent = (
+        python.PyOS_BeforeFork,
+        python.PyOS_AfterFork_Child,
+        python.PyOS_AfterFork_Parent,
+    )
     for step in (before, in_child, in_parent):
         step.restype = None
 

@@ -25,12 +25,16 @@ def load(recorder: Recorder) -> None:
             try:
                 __import__(name)
             except (Exception, SystemExit) as exc:  # the function will fail with the same error
-                print(f"Warning: Failed to import module {name}, which a function imports: {exc}", file=sys.stderr)
+                print(
+                    f"Warning: Failed to import module {name}, which a function imports: {exc}",
+                    file=sys.stderr,
+                )
         tried |= names
 
 
 def _missing(recorder: Recorder) -> set[str]:
-    """Returns the unloaded user modules that functions import and that transitively import coflux.
+    """Returns the unloaded user modules that functions import and that transitively
+    import coflux.
     """
     everywhere: dict[str, set[str]] = {}
     wanted: set[str] = set()
@@ -44,9 +48,13 @@ def _missing(recorder: Recorder) -> set[str]:
                 if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
                     wanted.update(_named(node, home))
     reaching = {"coflux"}
-    while more := {name for name, named in everywhere.items() if name not in reaching and named & reaching}:
+    while more := {
+        name for name, named in everywhere.items() if name not in reaching and named & reaching
+    }:
         reaching |= more
-    return {name for name in wanted & reaching if name in recorder.modules and name not in sys.modules}
+    return {
+        name for name in wanted & reaching if name in recorder.modules and name not in sys.modules
+    }
 
 
 def _named(tree: ast.AST, home: str) -> Iterator[str]:

@@ -44,7 +44,9 @@ def main(names: list[str]) -> int:
     # A node that serves a module also serves its callees, so include the targets of all imported
     # modules.
     targets = _target.importable() if found else []
-    manifest: dict[str, Any] = {"targets": [describe_target(target) for target in targets if not target.refusal]}
+    manifest: dict[str, Any] = {
+        "targets": [describe_target(target) for target in targets if not target.refusal]
+    }
     refused = [target.problem() for target in targets if target.refusal]
     if refused:
         manifest["refused"] = refused
@@ -100,7 +102,11 @@ def _submodules(module: ModuleType) -> list[str]:
         # packages too.
         for directory in path:
             for entry in os.scandir(directory):
-                if entry.name.isidentifier() and entry.is_dir() and any(file.endswith(".py") for file in os.listdir(entry.path)):
+                if (
+                    entry.name.isidentifier()
+                    and entry.is_dir()
+                    and any(file.endswith(".py") for file in os.listdir(entry.path))
+                ):
                     names.add(entry.name)
     return sorted(names)
 
@@ -110,7 +116,11 @@ def _undecorated(names: set[str]) -> list[str]:
     found = []
     for name in sorted(names):
         for function, value in vars(sys.modules[name]).items():
-            if type(value) is FunctionType and value.__module__ == name and not function.startswith("_"):
+            if (
+                type(value) is FunctionType
+                and value.__module__ == name
+                and not function.startswith("_")
+            ):
                 found.append(f"{name}/{function}")
     return found[:MAX_UNDECORATED]
 
@@ -135,12 +145,19 @@ def _hint(name: str, exc: BaseException) -> str:
         if name.endswith(".py"):
             return f": leave out .py, as in an import statement: {name[:-3]}"
         if os.environ.get("COFLUX_DEPLOYED"):
-            return ": the project has no such module. Check modules in [tool.coflux] of its pyproject.toml"
+            return (
+                ": the project has no such module. Check modules in [tool.coflux] of its"
+                " pyproject.toml"
+            )
         roots = os.environ.get("COFLUX_CODE_ROOTS", "").replace(os.pathsep, " or ")
-        return f": it is not in {roots}; name the directory that contains it with --path" if roots else ""
+        return (
+            f": it is not in {roots}; name the directory that contains it with --path"
+            if roots
+            else ""
+        )
     if not _error_hints.unset(exc):
         return ""
     return (
-        " is not set in the environment. Modules are imported without secrets: if it is one, name it in"
-        f" @task(secrets=({exc.args[0]!r},)) and read it inside of the function"
+        " is not set in the environment. Modules are imported without secrets: if it is one, name"
+        f" it in @task(secrets=({exc.args[0]!r},)) and read it inside of the function"
     )

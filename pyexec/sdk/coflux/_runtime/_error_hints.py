@@ -20,13 +20,18 @@ _PASS_ON = " To pass a file on, return coflux.asset(path) there, and call restor
 
 
 def hint(exc: BaseException | None, file: str, home: str) -> str:
-    """Returns advice for an error, or "". file is the task's module, and home the node's directory.
+    """Returns advice for an error, or "".
+
+    file is the task's module, and home the node's directory.
     """
     seen: set[int] = set()
     while exc is not None and id(exc) not in seen and not isinstance(exc, _errors.ExecutionError):
         seen.add(id(exc))
         if name := unset(exc):
-            return f"{name} is not set in the environment. If it is a secret, name it in @task(secrets=({name!r},))."
+            return (
+                f"{name} is not set in the environment. If it is a secret, name it in"
+                f" @task(secrets=({name!r},))."
+            )
         if isinstance(exc, ModuleNotFoundError):
             from coflux._runtime import _install_hints
 
@@ -35,11 +40,13 @@ def hint(exc: BaseException | None, file: str, home: str) -> str:
             return _missing(exc, file, home)
         if type(exc).__module__ == "sqlite3" and str(exc) == "unable to open database file":
             return (
-                "If the path of the database is relative, it begins in the working directory of this execution, which is empty at first."
-                + _suggestion("jobs.db")
+                "If the path of the database is relative, it begins in the working directory of"
+                " this execution, which is empty at first." + _suggestion("jobs.db")
             )
         if _lacks_file(exc) or "No files found" in str(exc):  # DuckDB's message
-            for path in _words(" ".join(word for word in str(exc).split() if "." in word or os.sep in word)):
+            for path in _words(
+                " ".join(word for word in str(exc).split() if "." in word or os.sep in word)
+            ):
                 if not os.path.lexists(path) and (hint := _found_in_project(path, file, home)):
                     return hint
         exc = exc.__cause__ or exc.__context__
@@ -50,7 +57,11 @@ def _lacks_file(exc: BaseException) -> bool:
     """Reports whether a subprocess probably missed a file: exit status 2 or 127, without a cd."""
     command = getattr(exc, "cmd", "")
     text = command if isinstance(command, str) else " ".join(map(str, command))
-    return type(exc).__name__ == "CalledProcessError" and getattr(exc, "returncode", 0) in (2, 127) and "cd " not in text
+    return (
+        type(exc).__name__ == "CalledProcessError"
+        and getattr(exc, "returncode", 0) in (2, 127)
+        and "cd " not in text
+    )
 
 
 def for_missing_paths(missed: dict[str, bool], file: str, home: str) -> str:
@@ -58,24 +69,37 @@ def for_missing_paths(missed: dict[str, bool], file: str, home: str) -> str:
     deployed = os.environ.get("COFLUX_DEPLOYED")
     for path, listed in missed.items():
         if os.path.isabs(path):
-            return _removed_hint(path) if _missing_paths.is_of_other_execution(path) else _not_deployed_hint(os.path.relpath(path, deployed))
+            return (
+                _removed_hint(path)
+                if _missing_paths.is_of_other_execution(path)
+                else _not_deployed_hint(os.path.relpath(path, deployed))
+            )
         if path.startswith(".") and path != ".env" and not path.startswith(".."):
             continue  # the working directory, or what tools probe for, such as .git
         if hint := _found_in_project(path, file, home):
             return f"The task has found nothing at {path}. {hint}"
         if listed and deployed and not path.startswith(".."):
-            return f"The task has found no files at {path}. {_relative_path_hint(path)} {_not_deployed_hint(path)}"
-    if "." in missed and (found := next(filter(_has_data, (os.path.dirname(os.path.abspath(file)), home)), "")):
+            return (
+                f"The task has found no files at {path}. {_relative_path_hint(path)}"
+                f" {_not_deployed_hint(path)}"
+            )
+    if "." in missed and (
+        found := next(filter(_has_data, (os.path.dirname(os.path.abspath(file)), home)), "")
+    ):
         return (
             "The task has looked for files in its working directory, which is empty at first."
-            f" There are files in {found}. For those beside the module, begin with Path(__file__).parent."
+            f" There are files in {found}. For those beside the module, begin with"
+            " Path(__file__).parent."
         )
     return ""
 
 
 def _has_data(folder: str) -> bool:
     """Reports whether a directory contains anything besides code."""
-    return any(not name.startswith((".", "__")) and not name.endswith((".py", ".toml", ".lock", ".md")) for name in os.listdir(folder))
+    return any(
+        not name.startswith((".", "__")) and not name.endswith((".py", ".toml", ".lock", ".md"))
+        for name in os.listdir(folder)
+    )
 
 
 def unset(exc: BaseException) -> str:
@@ -101,7 +125,9 @@ def _missing(exc: FileNotFoundError, file: str, home: str) -> str:
     if _missing_paths.is_of_other_execution(path):
         return _removed_hint(path)
     if path.startswith(_SHARED):
-        return f"If another task has made {path}, it lies on the machine of that task alone.{_PASS_ON}"
+        return (
+            f"If another task has made {path}, it lies on the machine of that task alone.{_PASS_ON}"
+        )
     if named is None:  # some libraries put the path into the message only
         paths = _words(str(exc))
     else:
@@ -116,13 +142,16 @@ def _missing(exc: FileNotFoundError, file: str, home: str) -> str:
 
 def _not_deployed_hint(path: str) -> str:
     return (
-        f'The deployment does not have {path}. Files that Git ignores are sent if pyproject.toml names them: [tool.coflux] include = ["{path}"].'
-        " 'coflux run' sends its one file alone."
+        f"The deployment does not have {path}. Files that Git ignores are sent if pyproject.toml"
+        f" names them: [tool.coflux] include = [\"{path}\"]. 'coflux run' sends its one file alone."
     )
 
 
 def _removed_hint(path: str) -> str:
-    return f"Another execution has made {path}, and its temporary files and its working directory are removed at its end.{_PASS_ON}"
+    return (
+        f"Another execution has made {path}, and its temporary files and its working directory are"
+        f" removed at its end.{_PASS_ON}"
+    )
 
 
 def _found_in_project(path: str, file: str, home: str) -> str:
@@ -132,7 +161,9 @@ def _found_in_project(path: str, file: str, home: str) -> str:
         found = os.path.normpath(os.path.join(place, path))
         if os.path.exists(found):
             kind = "folder" if os.path.isdir(found) else "file"
-            return f"{_relative_path_hint(path)} The {kind} lies at {found}." + _suggestion(path, parents, found, kind)
+            return f"{_relative_path_hint(path)} The {kind} lies at {found}." + _suggestion(
+                path, parents, found, kind
+            )
     return ""
 
 
@@ -163,15 +194,25 @@ def _is_program(exc: BaseException, path: str) -> bool:
     last: Any = exc.__traceback__
     while last is not None and last.tb_next is not None:
         last = last.tb_next
-    return os.sep not in path and last is not None and last.tb_frame.f_globals.get("__name__") in ("subprocess", "os")
+    return (
+        os.sep not in path
+        and last is not None
+        and last.tb_frame.f_globals.get("__name__") in ("subprocess", "os")
+    )
 
 
 def _relative_path_hint(path: str) -> str:
-    return f'Relative paths such as "{path}" begin in the working directory of this execution, which is empty at first.'
+    return (
+        f'Relative paths such as "{path}" begin in the working directory of this execution, which'
+        " is empty at first."
+    )
 
 
 def _suggestion(path: str, parents: int = 1, found: str = "", kind: str = "file") -> str:
     if parents:
         place = "beside the module" if parents == 1 else "in the folder above that of the module"
-        return f' For a {kind} {place}, write Path(__file__).{"parent." * (parents - 1)}parent / "{path}".'
+        return (
+            f" For a {kind} {place}, write Path(__file__).{'parent.' * (parents - 1)}parent /"
+            f' "{path}".'
+        )
     return f' Write "{found}".'

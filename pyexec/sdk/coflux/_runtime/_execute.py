@@ -48,7 +48,9 @@ def main(channel: Channel | None = None) -> int:
 
 
 def run(channel: Channel) -> int | None:
-    """Runs executions until the process cannot be reused. Returns an exit status if none arrived.
+    """Runs executions until the process cannot be reused.
+
+    Returns an exit status if none arrived.
     """
     channel.send_raw(_READY)
     message = channel.command()
@@ -68,11 +70,19 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
     process = _process
     directory = params.get("values_dir") or os.environ.get("TMPDIR") or "/tmp"
     context = Context(channel, params["execution_id"], directory)
-    context.scheduled_at, context.zone, context.zone_offset = params.get("scheduled_at"), params.get("zone"), params.get("zone_offset", 0)
+    context.scheduled_at, context.zone, context.zone_offset = (
+        params.get("scheduled_at"),
+        params.get("zone"),
+        params.get("zone_offset", 0),
+    )
     context.checkpoints = params.get("checkpoints") or {}
     context.memo = params.get("memo", False)
     context.durable_run = "history" in params
-    context.paths = EnginePaths(cwd=params.get("working_dir"), temp=params.get("temp_dir"), code=os.environ.get("COFLUX_DEPLOYED"))
+    context.paths = EnginePaths(
+        cwd=params.get("working_dir"),
+        temp=params.get("temp_dir"),
+        code=os.environ.get("COFLUX_DEPLOYED"),
+    )
     _output.install(context)
     began = time.monotonic()
     target = None
@@ -111,19 +121,31 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
             if params.get("reuse"):
                 from coflux._runtime import _reuse
 
-                _process = process = _reuse.Process(home, params.get("temp_dir"), bool(target.reuse) and not is_poll)
+                _process = process = _reuse.Process(
+                    home, params.get("temp_dir"), bool(target.reuse) and not is_poll
+                )
         given = params.get("arguments") or []
-        assets = any(reference and reference[0] == "asset" for value in given for reference in (value or {}).get("references") or ())
+        assets = any(
+            reference and reference[0] == "asset"
+            for value in given
+            for reference in (value or {}).get("references") or ()
+        )
         if assets or "coflux._files" in sys.modules:
             _context.enter(context)  # files are downloaded during deserialization
         arguments = [deserialize(value) for value in given]
-        if target.on is not None and arguments and type(arguments[0]).__module__ == "coflux._skipped":
+        if (
+            target.on is not None
+            and arguments
+            and type(arguments[0]).__module__ == "coflux._skipped"
+        ):
             raise RuntimeError(arguments[0].reason)
         arguments = _handles.retype(target.fn, arguments)
         if arguments and params.get("outside"):
             from coflux._signatures import _conversion
 
-            arguments = _conversion.convert(target.name, target.fn, arguments, [is_exact(value) for value in given])
+            arguments = _conversion.convert(
+                target.name, target.fn, arguments, [is_exact(value) for value in given]
+            )
         if assets and "coflux._files" in sys.modules and not params.get("items"):
             from coflux._signatures import _conversion
 
@@ -155,7 +177,9 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
             _shutdown.exit_process()
         if not context.writing:  # otherwise its stream has only just started
             context.explain(None)
-        result = value if params.get("items") else context.serialize(value, f"{target.name}() returned")
+        result = (
+            value if params.get("items") else context.serialize(value, f"{target.name}() returned")
+        )
         context.settle()
     except BaseException as exc:
         if os.getpid() != channel.pid:
@@ -164,11 +188,19 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
 
         _shutdown.flush()
         context.explain(exc)
-        context.end("execution_error", {"error": _traceback.describe(exc, target), "used": _usage.measure()}, _shutdown.MIN_LINGER)
+        context.end(
+            "execution_error",
+            {"error": _traceback.describe(exc, target), "used": _usage.measure()},
+            _shutdown.MIN_LINGER,
+        )
     else:
         _shutdown.flush()
         freed = {} if process is None else process.reuse_reply(context)
-        context.end("execution_result", {"result": result, "used": _usage.measure(), **freed}, _shutdown.linger(params, began, target, value))
+        context.end(
+            "execution_result",
+            {"result": result, "used": _usage.measure(), **freed},
+            _shutdown.linger(params, began, target, value),
+        )
         if process is not None and freed:
             process.restore()
             return True
@@ -193,7 +225,9 @@ def find(module_name: str, name: str) -> _target.Target[..., Any]:
     return found
 
 
-def _explain(context: Context, exc: BaseException | None, target: _target.Target[..., Any], home: str) -> None:
+def _explain(
+    context: Context, exc: BaseException | None, target: _target.Target[..., Any], home: str
+) -> None:
     """Logs hints for an error, or for files that the function did not find."""
     versions = sys.modules.get("coflux._serialization._package_versions")
     for difference in versions.differences(exc is not None) if versions else ():
@@ -205,7 +239,12 @@ def _explain(context: Context, exc: BaseException | None, target: _target.Target
 
     try:
         code: Any = getattr(unwrapped(target.fn), "__code__", None)
-        hint = "" if code is None else _error_hints.hint(exc, code.co_filename, home) or _error_hints.for_missing_paths(missed, code.co_filename, home)
+        hint = (
+            ""
+            if code is None
+            else _error_hints.hint(exc, code.co_filename, home)
+            or _error_hints.for_missing_paths(missed, code.co_filename, home)
+        )
     except Exception:  # raised by the error's own methods
         return
     if hint:

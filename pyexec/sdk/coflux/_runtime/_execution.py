@@ -138,7 +138,9 @@ class Context:
         found = self.finish(self._start_select(keys, timeout_ms, suspend, cancel_remaining))
         return None if found is None else self._remember(keys, found)
 
-    async def outcome(self, key: Key, timeout_ms: int | None, wait: Wait | None = None) -> dict[str, Any] | None:
+    async def outcome(
+        self, key: Key, timeout_ms: int | None, wait: Wait | None = None
+    ) -> dict[str, Any] | None:
         """Returns the outcome of a handle without blocking the event loop. wait orders it among
         other events.
         """
@@ -160,7 +162,8 @@ class Context:
         return None if found is None else self._remember([key], found)[1]
 
     def reply_future(self, number: int) -> Future[None]:
-        """Returns a future of the running loop that completes once finish(number) would not block.
+        """Returns a future of the running loop that completes once finish(number)
+        would not block.
         """
         import asyncio
 
@@ -180,7 +183,9 @@ class Context:
         self.channel.on_reply(number, notify_loop)
         return reply
 
-    def _start_select(self, keys: list[Key], timeout_ms: int | None, suspend: bool, cancel_remaining: bool) -> int:
+    def _start_select(
+        self, keys: list[Key], timeout_ms: int | None, suspend: bool, cancel_remaining: bool
+    ) -> int:
         if suspend and timeout_ms is not None:
             self.require_own_step()
         params: dict[str, object] = {"handles": _handles(keys), "suspend": suspend}
@@ -209,7 +214,13 @@ class Context:
         if self.in_batch:
             raise NeedsOwnStep
 
-    def suspend(self, execute_after: int | None, delay: int | None, stream_wait: dict[str, object] | None = None, replays: bool = False) -> NoReturn:
+    def suspend(
+        self,
+        execute_after: int | None,
+        delay: int | None,
+        stream_wait: dict[str, object] | None = None,
+        replays: bool = False,
+    ) -> NoReturn:
         """Suspends the execution and exits the process.
 
         execute_after: when to resume, in epoch milliseconds.
@@ -220,7 +231,9 @@ class Context:
         self.require_own_step()
         for stream in (sys.stdout, sys.stderr):
             stream.flush()
-        params: dict[str, object] = {} if execute_after is None else {"execute_after": execute_after}
+        params: dict[str, object] = (
+            {} if execute_after is None else {"execute_after": execute_after}
+        )
         if delay is not None:
             params["delay"] = delay
         if stream_wait is not None:
@@ -239,7 +252,9 @@ class Context:
     def log(self, level: int, template: str | None, values: dict[str, object]) -> None:
         self.send_logs([self.message(level, template, values)])
 
-    def message(self, level: int, template: str | None, values: dict[str, object]) -> dict[str, Any]:
+    def message(
+        self, level: int, template: str | None, values: dict[str, object]
+    ) -> dict[str, Any]:
         params: dict[str, Any] = {"level": level}
         if template is not None:
             params["template"] = template
@@ -269,8 +284,23 @@ class Context:
         except Exception:  # logging must not fail the execution
             return self.serialize(repr(value))
 
-    def serialize(self, value: object, source: str = "", keyed: bool = False, shown: bool = False, canonical: bool = False) -> dict[str, object]:
-        return _codec.serialize(value, self.directory, source=source, keyed=keyed, shown=shown, canonical=canonical, paths=self.paths)
+    def serialize(
+        self,
+        value: object,
+        source: str = "",
+        keyed: bool = False,
+        shown: bool = False,
+        canonical: bool = False,
+    ) -> dict[str, object]:
+        return _codec.serialize(
+            value,
+            self.directory,
+            source=source,
+            keyed=keyed,
+            shown=shown,
+            canonical=canonical,
+            paths=self.paths,
+        )
 
     def deserialize(self, value: dict[str, Any] | None) -> Any:
         return _codec.deserialize(value)
@@ -308,7 +338,9 @@ class Context:
 
     def start(self, method: str, params: dict[str, object]) -> int:
         """Sends a request. finish returns its reply or raises its error."""
-        return (self.history or self.channel).request(method, {"execution_id": self.execution_id, **params})
+        return (self.history or self.channel).request(
+            method, {"execution_id": self.execution_id, **params}
+        )
 
     def finish(self, number: int) -> Any:
         try:

@@ -64,7 +64,9 @@ class _FixDirectory:
 
 
 def main(folder: str, debugger: bool) -> None:
-    """Runs the step and prints its result. On failure it opens pdb if debugger is set, or raises.
+    """Runs the step and prints its result.
+
+    On failure it opens pdb if debugger is set, or raises.
     """
     sys.dont_write_bytecode = True  # Python would not notice a change within the same second
     try:
@@ -76,7 +78,11 @@ def main(folder: str, debugger: bool) -> None:
         import pdb
 
         traceback.print_exception(type(exc), exc, frames)
-        print("This is the debugger, at the line that has failed: 'p NAME' prints a value, 'up' goes to the caller, 'q' ends it.", file=sys.stderr)
+        print(
+            "This is the debugger, at the line that has failed: 'p NAME' prints a value, 'up' goes"
+            " to the caller, 'q' ends it.",
+            file=sys.stderr,
+        )
         pdb.post_mortem(frames)
         sys.exit(1)
     short = reprlib.Repr()
@@ -104,14 +110,22 @@ def _run(folder: str) -> tuple[str, Any]:
         raise LookupError(f"the module {step['module']} has no task or workflow {step['target']}")
     for secret in target.secrets:
         if secret not in os.environ:
-            print(f"unlike on the node: the secret {secret} is missing. The mesh shows no secrets, so set it in your environment", file=sys.stderr)
+            print(
+                f"unlike on the node: the secret {secret} is missing. The mesh shows no secrets, so"
+                " set it in your environment",
+                file=sys.stderr,
+            )
     work = os.path.join(folder, "work")  # on a node, too, each attempt begins in an empty directory
     shutil.rmtree(work, ignore_errors=True)
     os.makedirs(work, exist_ok=True)
     os.chdir(_loader.directory() or work)
     if step["scheduledAt"]:
-        _schedules.recorded = types.SimpleNamespace(scheduled_at=step["scheduledAt"], zone=step["zone"], zone_offset=None)
-    _local.context.results = {name: functools.partial(stored.value, value) for name, value in step["results"].items()}
+        _schedules.recorded = types.SimpleNamespace(
+            scheduled_at=step["scheduledAt"], zone=step["zone"], zone_offset=None
+        )
+    _local.context.results = {
+        name: functools.partial(stored.value, value) for name, value in step["results"].items()
+    }
     function = target.fn
     for call in step["calls"]:
         _calls.setdefault((call["module"], call["target"]), _Recorded(stored)).calls.append(call)
@@ -119,11 +133,17 @@ def _run(folder: str) -> tuple[str, Any]:
         _calls.setdefault((call["module"], call["target"]), _Recorded(stored)).batches.append(call)
 
     arguments = _handles.retype(function, [stored.value(value) for value in step["arguments"]])
-    exact = [bool(value.get("exact")) or _wire.is_exact({"references": _formats(value)}) for value in step["arguments"]]
+    exact = [
+        bool(value.get("exact")) or _wire.is_exact({"references": _formats(value)})
+        for value in step["arguments"]
+    ]
     if step["items"]:
         items, settings = arguments
         known = _calls.get((target.module, target.name), _Recorded(stored))
-        results = [(known.take(item) or [_call(target, function, item)])[0] for item in _arguments(items, settings)]
+        results = [
+            (known.take(item) or [_call(target, function, item)])[0]
+            for item in _arguments(items, settings)
+        ]
         stored.save_result(None, "the step is a batch")
         return target.name, results
     if step["outside"]:
@@ -141,11 +161,16 @@ def _arguments(items: list[Any], settings: dict[str, Any]) -> list[list[Any]]:
 
 
 def _generates(function: Any) -> bool:
-    return inspect.isgeneratorfunction(inspect.unwrap(function)) or inspect.isasyncgenfunction(inspect.unwrap(function))
+    return inspect.isgeneratorfunction(inspect.unwrap(function)) or inspect.isasyncgenfunction(
+        inspect.unwrap(function)
+    )
 
 
 def _formats(document: dict[str, Any]) -> list[list[Any]]:
-    return [[reference["type"], reference.get("format")] for reference in document["value"]["references"]]
+    return [
+        [reference["type"], reference.get("format")]
+        for reference in document["value"]["references"]
+    ]
 
 
 def _call(target: _target.Target[..., Any], function: Any, arguments: list[Any]) -> Any:
@@ -161,7 +186,10 @@ def recorded(target: _target.Target[..., Any], args: Any, kwargs: Any, awaited: 
     known = _calls.get((target.module, target.name))
     found = known.take(target.parameters.pack(target.name, args, kwargs)) if known else []
     if known and not found:
-        print(f"{target.name} has no recorded result for these arguments, so it runs on this machine", file=sys.stderr)
+        print(
+            f"{target.name} has no recorded result for these arguments, so it runs on this machine",
+            file=sys.stderr,
+        )
     return [_ready(value) for value in found] if awaited else found
 
 
@@ -186,7 +214,11 @@ class _Recorded:
                     call["values"] = [self._stored.value(value) for value in call["arguments"]]
                 if _same(call["values"], arguments):
                     del self.calls[index]
-                    return [call["item_result"] if "item_result" in call else self._stored.value(call["result"])]
+                    return [
+                        call["item_result"]
+                        if "item_result" in call
+                        else self._stored.value(call["result"])
+                    ]
         return []
 
     def _unpack_batches(self) -> None:
@@ -194,7 +226,9 @@ class _Recorded:
         for batch in self.batches:
             items, settings = map(self._stored.value, batch["arguments"])
             found = self._stored.value(batch["result"])
-            for position, (arguments, result) in enumerate(zip(_arguments(items, settings), found["results"])):
+            for position, (arguments, result) in enumerate(
+                zip(_arguments(items, settings), found["results"])
+            ):
                 if position not in found["failures"]:
                     self.calls.append({"values": arguments, "item_result": result})
         self.batches = []
@@ -207,7 +241,9 @@ def _same(recorded: Any, given: Any) -> bool:
     if isinstance(recorded, (list, tuple)) and isinstance(given, (list, tuple)):
         return len(recorded) == len(given) and all(map(_same, recorded, given))
     if isinstance(recorded, dict) and isinstance(given, dict):
-        return recorded.keys() == given.keys() and all(_same(value, given[key]) for key, value in recorded.items())
+        return recorded.keys() == given.keys() and all(
+            _same(value, given[key]) for key, value in recorded.items()
+        )
     try:
         # DataFrames and arrays compare elementwise.
         same = recorded.equals(given) if hasattr(recorded, "equals") else recorded == given

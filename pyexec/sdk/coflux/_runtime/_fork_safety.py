@@ -49,7 +49,9 @@ class Files:
 
         flags = fcntl.fcntl(fd, fcntl.F_GETFL) & ~os.O_NOFOLLOW
         if flags & os.O_ACCMODE != os.O_RDONLY and not flags & os.O_APPEND:
-            raise NotForkable(f"opens {link} for writing and keeps it open; open it inside of the function")
+            raise NotForkable(
+                f"opens {link} for writing and keeps it open; open it inside of the function"
+            )
         try:
             os.close(os.open(f"/proc/self/fd/{fd}", flags))
         except OSError:
@@ -81,10 +83,15 @@ def load(snapshot: str, names: list[str]) -> Files:
     guard.end()
     seeds.stop()
     for path in guard.written.values():
-        raise NotForkable(f"opens {path} for writing, which empties it each time; open it inside of the function")
+        raise NotForkable(
+            f"opens {path} for writing, which empties it each time; open it inside of the function"
+        )
     check()
     if not _openmp.end_threads():
-        raise NotForkable("computes with OpenMP, whose threads an old library cannot end before a fork; do it in the functions, and the module can be forked")
+        raise NotForkable(
+            "computes with OpenMP, whose threads an old library cannot end before a fork; do it in"
+            " the functions, and the module can be forked"
+        )
     files = Files()
     for fd in sorted(_descriptors() - before):
         files.keep(fd)
@@ -97,8 +104,9 @@ def load(snapshot: str, names: list[str]) -> Files:
         if len(names) > 1:
             # The seed may be meant for only some of the modules.
             raise NotForkable(
-                f"seeds the global generator of {name} ({seeds.places[name]}), which must not reach the tasks of other modules;"
-                " seed it in the functions that draw from it, and the modules can be forked"
+                f"seeds the global generator of {name} ({seeds.places[name]}), which must not reach"
+                " the tasks of other modules; seed it in the functions that draw from it, and the"
+                " modules can be forked"
             )
         _seeded[name] = sys.modules[name].getstate() if name == "random" else None
     return files
@@ -135,14 +143,17 @@ def _check_generators() -> None:
         if not any(obj is other for other in shared):
             kind = type(obj)
             raise NotForkable(
-                f"makes a generator of random numbers ({kind.__module__}.{kind.__qualname__}), which forks would draw"
-                " the same numbers from; make it in the functions that use it, and the module can be forked"
+                f"makes a generator of random numbers ({kind.__module__}.{kind.__qualname__}),"
+                " which forks would draw the same numbers from; make it in the functions that use"
+                " it, and the module can be forked"
             )
 
 
 def _has_seed(generator: Any) -> bool:
     """Reports whether a numpy generator was seeded explicitly, not with 128 bits of OS entropy."""
-    bits = getattr(generator, "bit_generator", None) or getattr(generator, "_bit_generator", generator)
+    bits = getattr(generator, "bit_generator", None) or getattr(
+        generator, "_bit_generator", generator
+    )
     sequence = getattr(bits, "_seed_seq", bits)
     if sequence is None:  # RandomState(42)
         return True
@@ -170,7 +181,10 @@ def _check_objects() -> None:
     if "grpc" in sys.modules:
         for found in gc.get_objects():
             kind = type(found)
-            if kind.__name__ in ("Channel", "_Server", "Server") and kind.__module__.split(".")[0] == "grpc":
+            if (
+                kind.__name__ in ("Channel", "_Server", "Server")
+                and kind.__module__.split(".")[0] == "grpc"
+            ):
                 raise NotForkable("opens a gRPC channel")
     weakref = sys.modules.get("weakref")
     if weakref is not None:
@@ -196,12 +210,20 @@ def _shared_memory() -> set[str]:
         for line in file:
             fields = line.split(None, 5)
             if fields[1][1:2] == b"w" and fields[1][3:4] == b"s":
-                found.add(fields[5].decode("utf-8", "replace").strip() if len(fields) > 5 else "without a name")
+                found.add(
+                    fields[5].decode("utf-8", "replace").strip()
+                    if len(fields) > 5
+                    else "without a name"
+                )
     return found
 
 
 def _named(link: str) -> str:
-    for prefix, name in (("socket:", "a socket"), ("pipe:", "a pipe"), ("anon_inode:[eventpoll]", "an event loop")):
+    for prefix, name in (
+        ("socket:", "a socket"),
+        ("pipe:", "a pipe"),
+        ("anon_inode:[eventpoll]", "an event loop"),
+    ):
         if link.startswith(prefix):
             return name
     return link
@@ -219,7 +241,11 @@ def disable_threading_hook() -> Callable[[], None]:
         return _nothing
     import _thread
 
-    if [*threading._active] != [_thread.get_ident()] or threading._limbo or len(threading._dangling) > 1:
+    if (
+        [*threading._active] != [_thread.get_ident()]
+        or threading._limbo
+        or len(threading._dangling) > 1
+    ):
         return _nothing
     code = handler.__code__
 

@@ -117,7 +117,9 @@ class _Server:
         _send(self._control, {"ready": True})
 
     def serve(self) -> bool:
-        """Serves requests. Returns True in a new executor, and False when the server should exit.
+        """Serves requests.
+
+        Returns True in a new executor, and False when the server should exit.
         """
         while True:
             requests = self._requests()
@@ -137,7 +139,9 @@ class _Server:
         self._confinements.clear()
         while len(requests) < _BATCH:
             try:
-                data, ancillary, _, _ = self._control.recvmsg(4096, self._ancillary_size, _MSG_DONTWAIT if requests else 0)
+                data, ancillary, _, _ = self._control.recvmsg(
+                    4096, self._ancillary_size, _MSG_DONTWAIT if requests else 0
+                )
             except BlockingIOError:
                 break
             if not data:
@@ -152,14 +156,20 @@ class _Server:
 
     def _fork(self, requests: dict[int, list[int]]) -> dict[int, int] | None:
         """Returns the pids of the new executors by number, or None in an executor."""
-        pids = self._fork_via_intermediate(requests) if self._sibling is None else self._fork_siblings(self._sibling, requests)
+        pids = (
+            self._fork_via_intermediate(requests)
+            if self._sibling is None
+            else self._fork_siblings(self._sibling, requests)
+        )
         if pids is not None:
             for fds in requests.values():
                 for fd in fds:
                     os.close(fd)
         return pids
 
-    def _fork_siblings(self, fork: Callable[[], int], requests: dict[int, list[int]]) -> dict[int, int] | None:
+    def _fork_siblings(
+        self, fork: Callable[[], int], requests: dict[int, list[int]]
+    ) -> dict[int, int] | None:
         pids = {}
         for number, fds in requests.items():
             if len(fds) < _OWN:
@@ -220,10 +230,14 @@ class _Server:
             if executor == 0:
                 return number
             os.setpgid(executor, executor)
-            os.write(self._pid_pipe[1], number.to_bytes(8, "little") + executor.to_bytes(4, "little"))
+            os.write(
+                self._pid_pipe[1], number.to_bytes(8, "little") + executor.to_bytes(4, "little")
+            )
         return None
 
-    def _become_executor(self, number: int, requests: dict[int, list[int]], intermediate: int) -> None:
+    def _become_executor(
+        self, number: int, requests: dict[int, list[int]], intermediate: int
+    ) -> None:
         self._restore_threading_hook()
         fds = requests[number][:_OWN]
         highest = max(self._highest, *(fd for fds in requests.values() for fd in fds))
@@ -243,9 +257,11 @@ class _Server:
         while intermediate and os.getppid() == intermediate:
             time.sleep(0.0002)
         # Not earlier, because the signal would be sent when the intermediate process exits.
-        if self._prctl(_PR_SET_PDEATHSIG, _SIGKILL, 0, 0, 0) != 0 or os.getppid() != self._supervisor_pid:
+        if (
+            self._prctl(_PR_SET_PDEATHSIG, _SIGKILL, 0, 0, 0) != 0
+            or os.getppid() != self._supervisor_pid
+        ):
             os._exit(1)
-
 
     def _confine(self, request: dict[str, Any], ruleset: list[int]) -> None:
         """Applies limits and Landlock rules, which the supervisor cannot do for another user's

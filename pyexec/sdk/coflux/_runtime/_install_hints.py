@@ -7,9 +7,16 @@ import sys
 
 # Distribution names that differ from the module name.
 _NAMES = {
-    "bs4": "beautifulsoup4", "cv2": "opencv-python", "dateutil": "python-dateutil", "dotenv": "python-dotenv", "PIL": "pillow",
-    "serial": "pyserial", "skimage": "scikit-image", "sklearn": "scikit-learn", "yaml": "pyyaml",
-}  # fmt: skip
+    "bs4": "beautifulsoup4",
+    "cv2": "opencv-python",
+    "dateutil": "python-dateutil",
+    "dotenv": "python-dotenv",
+    "PIL": "pillow",
+    "serial": "pyserial",
+    "skimage": "scikit-image",
+    "sklearn": "scikit-learn",
+    "yaml": "pyyaml",
+}
 
 
 def hint(exc: ModuleNotFoundError) -> str:
@@ -19,12 +26,20 @@ def hint(exc: ModuleNotFoundError) -> str:
     package = _NAMES.get(exc.name, exc.name)
     if os.environ.get("COFLUX_DEPLOYED"):
         return (
-            f"If {exc.name} is a package, name {package} in requirements.txt or pyproject.toml and deploy the project again, or, for 'coflux run', in the"
-            " comment at the top of the file."
+            f"If {exc.name} is a package, name {package} in requirements.txt or pyproject.toml and"
+            " deploy the project again, or, for 'coflux run', in the comment at the top of the"
+            " file."
         )
     import importlib.util
 
-    install = f"{sys.executable} -m pip install" if importlib.util.find_spec("pip") else f"uv pip install --python {sys.executable}"
+    install = (
+        f"{sys.executable} -m pip install"
+        if importlib.util.find_spec("pip")
+        else f"uv pip install --python {sys.executable}"
+    )
     because = os.environ.get("COFLUX_PYTHON_BECAUSE")
     chosen = f", because {because}" if because else ""
-    return f"Tasks run with {sys.executable}{chosen}. If {exc.name} is a package, this installs it there: {install} {package}"
+    return (
+        f"Tasks run with {sys.executable}{chosen}. If {exc.name} is a package, this installs it"
+        f" there: {install} {package}"
+    )

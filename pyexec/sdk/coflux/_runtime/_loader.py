@@ -19,7 +19,9 @@ _seconds = 0.0  # see seconds()
 
 
 def load(name: str) -> None:
-    """Imports a module. Its changes to sys.argv and the working directory apply to its functions.
+    """Imports a module.
+
+    Its changes to sys.argv and the working directory apply to its functions.
     """
     global _directory
     if sys.argv == _arguments or not _arguments:

@@ -30,7 +30,12 @@ def install() -> None:
     for name in ("stat", "lstat", "access", "listdir", "scandir"):
         function = getattr(os, name)
         recorder = _Recorder(function, "os", name in ("listdir", "scandir"))
-        for supported in (os.supports_dir_fd, os.supports_effective_ids, os.supports_fd, os.supports_follow_symlinks):
+        for supported in (
+            os.supports_dir_fd,
+            os.supports_effective_ids,
+            os.supports_fd,
+            os.supports_follow_symlinks,
+        ):
             if function in supported:
                 supported.add(recorder)
         setattr(os, name, recorder)
@@ -54,7 +59,12 @@ def end() -> dict[str, bool]:
     directory, _directory = _directory, ""
     found = {}
     for path, listed in _missed.items():
-        if path == "." and _is_empty(directory) or path != "." and not os.path.lexists(os.path.join(directory, path)):
+        if (
+            path == "."
+            and _is_empty(directory)
+            or path != "."
+            and not os.path.lexists(os.path.join(directory, path))
+        ):
             found[path] = listed
     _missed.clear()
     return found
@@ -76,7 +86,12 @@ class _Recorder:
             if _directory:
                 _record(args[0] if args else next(iter(kwargs.values()), None), kwargs)
             raise
-        if _directory and (found is False or self._lists and _is_here(args[0] if args else ".") and _is_empty(_directory)):
+        if _directory and (
+            found is False
+            or self._lists
+            and _is_here(args[0] if args else ".")
+            and _is_empty(_directory)
+        ):
             _record(args[0] if args else ".", kwargs)
         return found
 
@@ -96,7 +111,12 @@ def _record(path: Any, how: dict[str, Any]) -> None:
     listed = _is_listed()
     if os.path.isabs(path):
         deployed = os.environ.get("COFLUX_DEPLOYED")
-        if is_of_other_execution(path) or listed and deployed and path.startswith(deployed + os.sep):
+        if (
+            is_of_other_execution(path)
+            or listed
+            and deployed
+            and path.startswith(deployed + os.sep)
+        ):
             _missed[path] = listed
         if not (path + os.sep).startswith(_directory + os.sep):
             return
@@ -123,7 +143,10 @@ def is_of_other_execution(path: str) -> bool:
         return False
     parts = path.split(os.sep)
     of_executions = [above == "scratch" or above.startswith("coflux-run-") for above in parts]
-    return any(of and name[:1] == "x" and name[1:].partition("-")[0].isdigit() for of, name in zip(of_executions, parts[1:]))
+    return any(
+        of and name[:1] == "x" and name[1:].partition("-")[0].isdigit()
+        for of, name in zip(of_executions, parts[1:])
+    )
 
 
 def _is_here(path: Any) -> bool:

@@ -85,7 +85,8 @@ def _reset_after_fork() -> None:
 
 
 def mark(messages: list[dict[str, Any]]) -> None:
-    """Writes log messages to the captured output in one write, so that processes do not interleave.
+    """Writes log messages to the captured output in one write, so that processes do
+    not interleave.
     """
     lines = []
     for message in messages:
@@ -96,7 +97,9 @@ def mark(messages: list[dict[str, Any]]) -> None:
             continue
         text = message["template"] or ""
         for start in range(0, len(text), PIECE):
-            lines.append(_json.dumps({"level": message["level"], "template": text[start : start + PIECE]}))
+            lines.append(
+                _json.dumps({"level": message["level"], "template": text[start : start + PIECE]})
+            )
     for output in reversed(_outputs):
         if output._captured():
             _write_all(output.fileno(), b"".join(MARK + line + b"\n" for line in lines))
@@ -237,8 +240,12 @@ class Output(io.TextIOBase):
             rest, self._rest = self._rest, ""
             self._emit([rest], self._level, {}, ends=final)
 
-    def _emit(self, lines: list[str], level: int, values: dict[str, object], ends: bool = True) -> None:
-        """Sends lines. Unless ends is set, the engine briefly waits for the rest of the last one.
+    def _emit(
+        self, lines: list[str], level: int, values: dict[str, object], ends: bool = True
+    ) -> None:
+        """Sends lines.
+
+        Unless ends is set, the engine briefly waits for the rest of the last one.
         """
         context = self._context
         assert context is not None  # checked by the callers

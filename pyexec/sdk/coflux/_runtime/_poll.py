@@ -44,24 +44,50 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
         _context.enter(context)
     if not source.has_state:
         digests = {_digest(source, event): event for event in events}
-        events, state = [event for digest, event in digests.items() if digest not in before], _seen(before, digests, source.remember)
+        events, state = (
+            [event for digest, event in digests.items() if digest not in before],
+            _seen(before, digests, source.remember),
+        )
     for number, argument in enumerate(_batches(events, source.settings["batch"]), 1):
         value = context.serialize(argument, f"{source.__name__}() returned")
-        context.submit({"module": target.module, "target": target.name, "type": "workflow", "arguments": [value]})
+        context.submit(
+            {
+                "module": target.module,
+                "target": target.name,
+                "type": "workflow",
+                "arguments": [value],
+            }
+        )
         if number % MAX_IN_FLIGHT == 0:
             context.settle()
     if _differs(state, before):
-        context.notify("checkpoint_update", {"set": {name: context.serialize(state, f"{source.__name__}() has put into its state")}})
+        context.notify(
+            "checkpoint_update",
+            {
+                "set": {
+                    name: context.serialize(state, f"{source.__name__}() has put into its state")
+                }
+            },
+        )
     elif events:
-        context.log(4, f"{source.__name__}() has left its state as it was, so its next poll may find the same events again", {})
+        context.log(
+            4,
+            f"{source.__name__}() has left its state as it was, so its next poll may find the same"
+            " events again",
+            {},
+        )
 
 
 def _seen(before: dict[str, int], present: Iterable[str], remember: int) -> dict[str, int]:
     """Returns the digests of known events, each with 0 or the time at which it disappeared."""
     now = time.time_ns() // 10**6
-    gone = {digest: since or now for digest, since in before.items() if now - (since or now) < remember}
+    gone = {
+        digest: since or now for digest, since in before.items() if now - (since or now) < remember
+    }
     latest = sorted(gone, key=gone.__getitem__)[-MAX_EVENTS:] if remember else []
-    return dict(sorted({**{digest: gone[digest] for digest in latest}, **dict.fromkeys(present, 0)}.items()))
+    return dict(
+        sorted({**{digest: gone[digest] for digest in latest}, **dict.fromkeys(present, 0)}.items())
+    )
 
 
 def _call_trigger(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]:
@@ -72,11 +98,19 @@ def _call_trigger(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]
         found = asyncio.run(_awaited(found))
     if found is None:
         return []
-    if not isinstance(found, (Sequence, Set, Iterator, KeysView, ValuesView)) or isinstance(found, (str, bytes, bytearray)):
-        raise TypeError(f"{source.__name__}() has to return a list of events, not {type(found).__name__}: write [event] for one")
+    if not isinstance(found, (Sequence, Set, Iterator, KeysView, ValuesView)) or isinstance(
+        found, (str, bytes, bytearray)
+    ):
+        raise TypeError(
+            f"{source.__name__}() has to return a list of events, not {type(found).__name__}: write"
+            " [event] for one"
+        )
     events = list(islice(found, MAX_EVENTS + 1))
     if len(events) > MAX_EVENTS:
-        raise ValueError(f"{source.__name__}() has returned more than {MAX_EVENTS:,} events: return the first ones, and record in its state where to continue")
+        raise ValueError(
+            f"{source.__name__}() has returned more than {MAX_EVENTS:,} events: return the first"
+            " ones, and record in its state where to continue"
+        )
     return events
 
 
@@ -105,16 +139,30 @@ def _digest(source: _triggers.Trigger, event: object) -> str:
     """Returns a digest that, unlike a pickle, is the same for equal events in every process."""
 
     def plain(value: Any) -> Any:
-        if type(value).__module__.split(".")[0] in ("datetime", "decimal", "uuid", "pathlib") or isinstance(value, bytes):
+        if type(value).__module__.split(".")[0] in (
+            "datetime",
+            "decimal",
+            "uuid",
+            "pathlib",
+        ) or isinstance(value, bytes):
             return str(value) if not isinstance(value, bytes) else value.hex()
         if isinstance(value, Set):
             return sorted(_digest(source, item) for item in value)
         if hasattr(value, "__dataclass_fields__") or hasattr(value, "model_dump"):
-            return {name: getattr(value, name) for name in getattr(value, "__dataclass_fields__", None) or type(value).model_fields}
-        raise TypeError(f"events of the type {type(value).__name__} cannot be compared with those of the previous poll")
+            return {
+                name: getattr(value, name)
+                for name in getattr(value, "__dataclass_fields__", None) or type(value).model_fields
+            }
+        raise TypeError(
+            f"events of the type {type(value).__name__} cannot be compared with those of the"
+            " previous poll"
+        )
 
     try:
         text = json.dumps(event, sort_keys=True, default=plain)
     except TypeError as exc:
-        raise TypeError(f"{source.__name__}(): {exc}. Return plain values, or give the function a parameter for its state") from None
+        raise TypeError(
+            f"{source.__name__}(): {exc}. Return plain values, or give the function a parameter for"
+            " its state"
+        ) from None
     return hashlib.sha256(text.encode()).hexdigest()[:24]

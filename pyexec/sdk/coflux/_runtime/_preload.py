@@ -38,14 +38,20 @@ def import_isolated(imports: Callable[[], T]) -> T:
     """Runs imports so that user modules and standard modules of the same name do not shadow each
     other.
     """
-    own = [os.path.realpath(path) for path in os.environ.get("PYTHONPATH", "").split(os.pathsep) if path]
+    own = [
+        os.path.realpath(path)
+        for path in os.environ.get("PYTHONPATH", "").split(os.pathsep)
+        if path
+    ]
     before, paths = set(sys.modules), sys.path[:]
     sys.path[:] = [path for path in paths if os.path.realpath(path) not in own]
     try:
         imported = imports()
     finally:
         sys.path[:] = paths
-    names = {name.partition(".")[0] for path in own if os.path.isdir(path) for name in os.listdir(path)} - {"coflux"}
+    names = {
+        name.partition(".")[0] for path in own if os.path.isdir(path) for name in os.listdir(path)
+    } - {"coflux"}
     for module in set(sys.modules) - before:
         if module.partition(".")[0] in names:
             del sys.modules[module]

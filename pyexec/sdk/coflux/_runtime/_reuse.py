@@ -56,7 +56,10 @@ class Process:
         self._environment = dict(_variables())
         self._streams = sys.stdout, sys.stderr
         self._handlers = [_handler(number) for number in _SIGNALS]
-        self._seeded = {name: getattr(sys.modules[name], _GENERATORS[name][0])() for name in _fork_safety.seeded()}
+        self._seeded = {
+            name: getattr(sys.modules[name], _GENERATORS[name][0])()
+            for name in _fork_safety.seeded()
+        }
         self._waited_for = _waited_for()
         self._calls = 0
         self._max_rss = 0  # the memory limit for reuse, in bytes
@@ -85,8 +88,20 @@ class Process:
             time.sleep(THREAD_EXIT_TIMEOUT / 20)
         if _thread._count() > self._threads:
             threading = sys.modules.get("threading")
-            names = [thread.name for thread in threading.enumerate() if thread is not threading.main_thread()] if threading else []
-            return f"this one has left threads ({', '.join(names)})" if names else "this one has left threads"
+            names = (
+                [
+                    thread.name
+                    for thread in threading.enumerate()
+                    if thread is not threading.main_thread()
+                ]
+                if threading
+                else []
+            )
+            return (
+                f"this one has left threads ({', '.join(names)})"
+                if names
+                else "this one has left threads"
+            )
         if not context.channel.is_idle():
             return "this one has used streams, or has not waited for what it asked for"
         if _has_children():
@@ -110,8 +125,15 @@ class Process:
             if changed == self._changed:
                 return False
             self._changed = changed
-            paths = [os.path.join(folder, name) for folder, _, names in os.walk(self._temporary) for name in names]
-            return len(paths) > MAX_TEMP_FILES or sum(os.lstat(path).st_size for path in paths) > MAX_TEMP_BYTES
+            paths = [
+                os.path.join(folder, name)
+                for folder, _, names in os.walk(self._temporary)
+                for name in names
+            ]
+            return (
+                len(paths) > MAX_TEMP_FILES
+                or sum(os.lstat(path).st_size for path in paths) > MAX_TEMP_BYTES
+            )
         except OSError:  # the call has removed the directory
             return True
 
@@ -123,7 +145,9 @@ class Process:
                 signal.signal(number, handler)
         sys.stdout, sys.stderr = self._streams
         if _variables() != self._environment:
-            before = {os.fsdecode(name): os.fsdecode(value) for name, value in self._environment.items()}
+            before = {
+                os.fsdecode(name): os.fsdecode(value) for name, value in self._environment.items()
+            }
             for name in set(os.environ) - set(before):
                 del os.environ[name]
             os.environ.update(before)

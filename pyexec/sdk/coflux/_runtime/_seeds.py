@@ -69,4 +69,8 @@ class Seeds:
         """Returns the RNG modules that every import of the snapshot seeds identically."""
         with open(os.path.join(snapshot, _FILE), "rb") as file:
             seen = _json.loads(file.read())
-        return [name for name, given in self.given.items() if given and given[-1] and given[-1] in seen.get(name, ())]
+        return [
+            name
+            for name, given in self.given.items()
+            if given and given[-1] and given[-1] in seen.get(name, ())
+        ]

@@ -24,7 +24,8 @@ MIN_LINGER = 5.0
 
 
 def linger(params: dict[str, Any], began: float, target: Target[..., Any], value: object) -> float:
-    """Returns how many seconds threads and exit handlers may run after the function has returned.
+    """Returns how many seconds threads and exit handlers may run after the function
+    has returned.
     """
     if "recurrent" in target.options.flags and value is None:
         return MIN_LINGER  # the next recurrence waits for the exit
@@ -43,7 +44,10 @@ def exit_process(context: Context | None = None) -> None:
     if streams is not None:
         working = streams.drain(MIN_LINGER)
         if working and context is not None:
-            text = f"the generator of the stream {', '.join(working)} was ended, as it still worked {MIN_LINGER:.0f} s after the end of its stream"
+            text = (
+                f"the generator of the stream {', '.join(working)} was ended, as it still worked"
+                f" {MIN_LINGER:.0f} s after the end of its stream"
+            )
             _output.mark([context.message(4, text, {})])
         if working:
             flush()
@@ -65,9 +69,20 @@ def exit_process(context: Context | None = None) -> None:
 def _enforce_linger(context: Context) -> None:
     time.sleep(context.linger)
     threading = sys.modules["threading"]
-    names = [thread.name for thread in threading.enumerate() if not thread.daemon and thread is not threading.main_thread()]
-    working = f"threads that still worked ({', '.join(names)})" if names else "exit handlers that still worked"
-    text = f"{working} were ended {context.linger:.0f} s after the result: wait for them before you return, or give them more time with linger="
+    names = [
+        thread.name
+        for thread in threading.enumerate()
+        if not thread.daemon and thread is not threading.main_thread()
+    ]
+    working = (
+        f"threads that still worked ({', '.join(names)})"
+        if names
+        else "exit handlers that still worked"
+    )
+    text = (
+        f"{working} were ended {context.linger:.0f} s after the result: wait for them before you"
+        " return, or give them more time with linger="
+    )
     context.log(4, text + " in the decorator, or --linger of the node", {})
     flush()
     os._exit(0)

@@ -22,8 +22,13 @@ _OTHERS = ("POLARS_MAX_THREADS", "RAYON_NUM_THREADS", "LOKY_MAX_CPU_COUNT")
 _LIBRARIES = ("libgomp", "libomp", "libiomp", "libopenblas", "libscipy_openblas", "libmkl_rt")
 
 # Getters and setters of the thread count. Copies of OpenBLAS in wheels have prefixed names.
-_FUNCTIONS = [("omp_get_max_threads", "omp_set_num_threads"), ("MKL_Get_Max_Threads", "MKL_Set_Num_Threads")] + [
-    (f"{first}openblas_get_num_threads{last}", f"{first}openblas_set_num_threads{last}") for first in ("", "scipy_") for last in ("", "64_")
+_FUNCTIONS = [
+    ("omp_get_max_threads", "omp_set_num_threads"),
+    ("MKL_Get_Max_Threads", "MKL_Set_Num_Threads"),
+] + [
+    (f"{first}openblas_get_num_threads{last}", f"{first}openblas_set_num_threads{last}")
+    for first in ("", "scipy_")
+    for last in ("", "64_")
 ]
 
 
@@ -40,7 +45,11 @@ def apply(processors: float) -> None:
             continue
         library = _loaded(path)
         for get, put in _FUNCTIONS:
-            if hasattr(library, get) and hasattr(library, put) and getattr(library, get)() > threads:
+            if (
+                hasattr(library, get)
+                and hasattr(library, put)
+                and getattr(library, get)() > threads
+            ):
                 getattr(library, put)(threads)
 
 

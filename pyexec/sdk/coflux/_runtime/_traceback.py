@@ -15,9 +15,10 @@ if TYPE_CHECKING:
     from coflux._target import Target
 
 
-
 def text(exc: BaseException) -> str:
-    """Formats a traceback. That of a remote error continues with its frames in the other execution.
+    """Formats a traceback.
+
+    That of a remote error continues with its frames in the other execution.
     """
     _snapshot.prime_lines(_files(exc, set()))
     found = "".join(_lines(exc, set()))
@@ -36,13 +37,28 @@ def _lines(exc: BaseException, seen: set[int]) -> list[str]:
     lines: list[str] = []
     if remote is None:
         if exc.__cause__ is not None and id(exc.__cause__) not in seen:
-            lines = [*_lines(exc.__cause__, seen), "\nThe above exception was the direct cause of the following exception:\n\n"]
-        elif exc.__context__ is not None and not exc.__suppress_context__ and id(exc.__context__) not in seen:
-            lines = [*_lines(exc.__context__, seen), "\nDuring handling of the above exception, another exception occurred:\n\n"]
-    frames = [frame for frame in traceback.extract_tb(exc.__traceback__) if not _foreign(frame.filename)]
+            lines = [
+                *_lines(exc.__cause__, seen),
+                "\nThe above exception was the direct cause of the following exception:\n\n",
+            ]
+        elif (
+            exc.__context__ is not None
+            and not exc.__suppress_context__
+            and id(exc.__context__) not in seen
+        ):
+            lines = [
+                *_lines(exc.__context__, seen),
+                "\nDuring handling of the above exception, another exception occurred:\n\n",
+            ]
+    frames = [
+        frame for frame in traceback.extract_tb(exc.__traceback__) if not _foreign(frame.filename)
+    ]
     lines += ["Traceback (most recent call last):\n", *traceback.format_list(frames)]
     if not frames and isinstance(exc, SyntaxError) and exc.filename and exc.lineno:
-        lines.append(f'  File "{exc.filename}", line {exc.lineno}, in <module>\n    {(exc.text or "").strip()}\n')
+        lines.append(
+            f'  File "{exc.filename}", line {exc.lineno}, in <module>\n   '
+            f" {(exc.text or '').strip()}\n"
+        )
     if remote is not None:
         lines.append(remote.text)
     for number, part in enumerate(getattr(exc, "exceptions", None) or (), 1):

@@ -21,4 +21,9 @@ def measure() -> list[int]:
         bytes_read, bytes_written = int(words[1]), int(words[3])
     except (OSError, IndexError, ValueError):  # no I/O accounting, or out of descriptors
         bytes_read = bytes_written = 0
-    return [int((own[0] + own[1] + waited[0] + waited[1]) * 1e6), max(own[2], waited[2]) << 10, bytes_read, bytes_written]
+    return [
+        int((own[0] + own[1] + waited[0] + waited[1]) * 1e6),
+        max(own[2], waited[2]) << 10,
+        bytes_read,
+        bytes_written,
+    ]

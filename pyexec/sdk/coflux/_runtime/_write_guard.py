@@ -27,7 +27,12 @@ class WriteGuard:
     def __init__(self) -> None:
         self._open: Any = io.open
         # For introspection.
-        self.__wrapped__, self.__name__, self.__qualname__, self.__module__ = io.open, "open", "open", "io"
+        self.__wrapped__, self.__name__, self.__qualname__, self.__module__ = (
+            io.open,
+            "open",
+            "open",
+            "io",
+        )
         self._ended = False
         self.written: dict[int, str] = {}  # the paths of the open files, by id of their shadow
         for module in _PATCHED_MODULES:
@@ -42,13 +47,30 @@ class WriteGuard:
     def __call__(self, file: Any, mode: str = "r", *args: Any, **kwargs: Any) -> Any:
         kind = "".join(sorted(mode)).replace("t", "")
         text = kind in ("w", "+w")
-        if self._ended or isinstance(file, int) or not text and (kind not in ("bw", "+bw") or len(args) > 1) or not _has_content(file):
+        if (
+            self._ended
+            or isinstance(file, int)
+            or not text
+            and (kind not in ("bw", "+bw") or len(args) > 1)
+            or not _has_content(file)
+        ):
             return self._open(file, mode, *args, **kwargs)
-        if kwargs.keys() - ({"buffering", "encoding", "errors", "newline"} if text else {"buffering"}):
+        if kwargs.keys() - (
+            {"buffering", "encoding", "errors", "newline"} if text else {"buffering"}
+        ):
             return self._open(file, mode, *args, **kwargs)
         return self._open_shadow(file, mode, *args, **kwargs)
 
-    def _open_shadow(self, file: Any, mode: str, buffering: int = -1, encoding: Any = None, errors: Any = None, newline: Any = None, *_: Any) -> Any:
+    def _open_shadow(
+        self,
+        file: Any,
+        mode: str,
+        buffering: int = -1,
+        encoding: Any = None,
+        errors: Any = None,
+        newline: Any = None,
+        *_: Any,
+    ) -> Any:
         os.close(os.open(file, os.O_WRONLY))  # raises the same errors as the user's call would
         raw = _ShadowFile(self, file)
         if buffering == 0 and "b" in mode:
@@ -73,8 +95,13 @@ class WriteGuard:
 
 class _ShadowFile(io.FileIO):
     def __init__(self, guard: WriteGuard, file: Any) -> None:
-        self._shadow_path = os.path.join(os.environ.get("TMPDIR") or "/tmp", f"coflux-draft-{os.getpid()}-{id(self)}")
-        super().__init__(os.open(self._shadow_path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600), "r+")
+        self._shadow_path = os.path.join(
+            os.environ.get("TMPDIR") or "/tmp", f"coflux-draft-{os.getpid()}-{id(self)}"
+        )
+        super().__init__(
+            os.open(self._shadow_path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600),
+            "r+",
+        )
         os.unlink(self._shadow_path)
         self.name = file
         self._guard = guard

@@ -49,7 +49,9 @@ _IMMUTABLE = {
 }
 
 
-def key(value: object, pickled: Container[int], paths: EnginePaths | None) -> tuple[str, bool] | None:
+def key(
+    value: object, pickled: Container[int], paths: EnginePaths | None
+) -> tuple[str, bool] | None:
     """Returns the canonical key, and whether it is local (see EnginePaths.replace).
 
     pickled has the ids of the parts that travel as pickles. Within them, the order of dicts and the
@@ -176,7 +178,11 @@ class _Walker:
 
     def _dict(self, value: dict[Any, Any]) -> bytes:
         keys = list(value) if self._in_pickle else self._ordered(value)
-        return _node("dict", self._sequence("keys", keys), self._sequence("values", [value[each] for each in keys]))
+        return _node(
+            "dict",
+            self._sequence("keys", keys),
+            self._sequence("values", [value[each] for each in keys]),
+        )
 
     def _set(self, items: Collection[Any]) -> bytes:
         if self._depth is not None:
@@ -211,7 +217,11 @@ class _Walker:
         make, arguments, state, items, pairs, setter = (*reduced, None, None, None, None)[:6]
         if kind.__module__.startswith("pandas."):
             state = _without_cache(state)
-        if pairs is not None and not self._in_pickle and not _is_a(kind, "collections", "OrderedDict"):
+        if (
+            pairs is not None
+            and not self._in_pickle
+            and not _is_a(kind, "collections", "OrderedDict")
+        ):
             pairs = sorted(pairs, key=lambda pair: self._rank(pair[0]))
         return _node(
             "object",
@@ -219,7 +229,8 @@ class _Walker:
             self.encode(arguments),
             self._dict(state) if type(state) is dict else self.encode(state),
             items is not None and self._sequence("items", list(items)),
-            pairs is not None and self._sequence("pairs", [part for pair in pairs for part in pair]),
+            pairs is not None
+            and self._sequence("pairs", [part for pair in pairs for part in pair]),
             setter is not None and self._function(setter),
         )
 
@@ -246,9 +257,15 @@ class _Walker:
             return [self.encode(value._wire())]
         if kind is getattr(sys.modules.get("pandas"), "DataFrame", None):
             numpy = sys.modules["numpy"]
-            columns = (each.to_numpy() if isinstance(each.dtype, numpy.dtype) else each.array for _, each in value.items())
+            columns = (
+                each.to_numpy() if isinstance(each.dtype, numpy.dtype) else each.array
+                for _, each in value.items()
+            )
             flags = value.flags.allows_duplicate_labels
-            return [*map(self.encode, (value.columns, value.index, value.attrs, flags)), *map(self._content, columns)]
+            return [
+                *map(self.encode, (value.columns, value.index, value.attrs, flags)),
+                *map(self._content, columns),
+            ]
         return None
 
 
@@ -256,4 +273,8 @@ def _without_cache(state: Any) -> Any:
     """Removes from the state of a pandas object the properties that were computed on demand."""
     if type(state) is tuple:
         return tuple(map(_without_cache, state))
-    return {name: part for name, part in state.items() if name != "_cache"} if type(state) is dict else state
+    return (
+        {name: part for name, part in state.items() if name != "_cache"}
+        if type(state) is dict
+        else state
+    )

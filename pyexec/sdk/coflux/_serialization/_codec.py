@@ -23,9 +23,15 @@ INLINE_LIMIT = 65536
 
 
 def serialize(
-    value: object, directory: str, *, source: str = "", keyed: bool = False, shown: bool = False,
-    canonical: bool = False, paths: EnginePaths | None = None,
-) -> dict[str, object]:  # fmt: skip
+    value: object,
+    directory: str,
+    *,
+    source: str = "",
+    keyed: bool = False,
+    shown: bool = False,
+    canonical: bool = False,
+    paths: EnginePaths | None = None,
+) -> dict[str, object]:
     """Returns the wire value. Fragments and large payloads are written to new files in directory.
 
     source: the prefix of error messages, for example "rows() returned".
@@ -36,21 +42,32 @@ def serialize(
     files = sys.modules.get("coflux._files")
     if files is not None and not shown and files.uploader.get() is None:
         with files.uploading():
-            return serialize(value, directory, source=source, keyed=keyed, canonical=canonical, paths=paths)
+            return serialize(
+                value, directory, source=source, keyed=keyed, canonical=canonical, paths=paths
+            )
     encoder = Encoder(value, directory, source, keyed, shown)
     try:
         encoded = encoder.encode_top()
         text = _json.dumps(encoded)
     except RecursionError:
         raise ValueError("the value contains itself or is nested too deeply to be passed") from None
-    wire: dict[str, object] = {"type": "inline", "format": "json", "value": encoded, "references": encoder.references}
+    wire: dict[str, object] = {
+        "type": "inline",
+        "format": "json",
+        "value": encoded,
+        "references": encoder.references,
+    }
     if (encoder.classes or encoder.shared) and not shown:
         from coflux._serialization import _fragments
 
         _fragments.add_exact(wire, value, encoder)
-    if keyed and (encoder.classes or encoder.reordered or encoder.key_bytes or encoder.notes or encoder.shared):
+    if keyed and (
+        encoder.classes or encoder.reordered or encoder.key_bytes or encoder.notes or encoder.shared
+    ):
         wire["key"] = encoder.key(encoded)
-    if canonical and (encoder.unstable() or paths is not None and paths.occur_in(encoder.key_bytes or text)):
+    if canonical and (
+        encoder.unstable() or paths is not None and paths.occur_in(encoder.key_bytes or text)
+    ):
         from coflux._serialization import _canonical
 
         if found := _canonical.key(value, () if encoder.key_bytes else encoder.referred, paths):
@@ -78,7 +95,12 @@ def deserialize(value: dict[str, Any] | None) -> Any:
         from coflux._serialization import _fragments
 
         notes = notes_in(plain(value))
-        return _fragments.decode_exact(value, references, notes, lambda index: decode(notes.get(index) or {"type": "ref", "index": index}, references))
+        return _fragments.decode_exact(
+            value,
+            references,
+            notes,
+            lambda index: decode(notes.get(index) or {"type": "ref", "index": index}, references),
+        )
     return decode(plain(value), references)
 
 
@@ -87,7 +109,9 @@ def notes_in(value: Any) -> dict[int, dict[str, Any]]:
     if isinstance(value, dict) and value.get("type") == "ref":
         return {value["index"]: value} if value.get("made") or value.get("file") else {}
     found = {}
-    for part in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
+    for part in (
+        value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+    ):
         if isinstance(part, (dict, list)):
             found.update(notes_in(part))
     return found
@@ -127,7 +151,9 @@ def _ref(value: dict[str, Any], references: References) -> Any:
     if kind == "asset":
         from coflux import _assets
 
-        asset = _assets.Asset(parts[0], _assets.AssetMetadata(parts[1] or None, parts[2] or 0, parts[3] or 0))
+        asset = _assets.Asset(
+            parts[0], _assets.AssetMetadata(parts[1] or None, parts[2] or 0, parts[3] or 0)
+        )
         asset._origin = value.get("origin")
         if not value.get("file"):
             return asset

@@ -43,11 +43,19 @@ def _pandas(value: Any, pandas: Any) -> tuple[list[object], int, list[Any]] | No
     head = value.head(MAX_ROWS)
     if len(value.columns) > MAX_COLUMNS:
         head = head.iloc[:, :MAX_COLUMNS]
-    names, rows, index = list(head.columns), list(head.itertuples(index=False, name=None)), head.index
+    names, rows, index = (
+        list(head.columns),
+        list(head.itertuples(index=False, name=None)),
+        head.index,
+    )
     if isinstance(index, pandas.RangeIndex):
         return names, len(value.columns), rows
     labels = index if index.nlevels > 1 else zip(index)
-    return [*(name or "" for name in index.names), *names], len(value.columns) + index.nlevels, [(*label, *row) for label, row in zip(labels, rows)]
+    return (
+        [*(name or "" for name in index.names), *names],
+        len(value.columns) + index.nlevels,
+        [(*label, *row) for label, row in zip(labels, rows)],
+    )
 
 
 def _polars(value: Any, polars: Any) -> tuple[list[object], int, list[Any]] | None:
@@ -60,7 +68,11 @@ def _arrow(value: Any, pyarrow: Any) -> tuple[list[object], int, list[Any]] | No
     if not isinstance(value, pyarrow.Table):
         return None
     head = value.slice(0, MAX_ROWS).select(range(min(MAX_COLUMNS, value.num_columns)))
-    return head.column_names, value.num_columns, list(zip(*(column.to_pylist() for column in head.columns)))
+    return (
+        head.column_names,
+        value.num_columns,
+        list(zip(*(column.to_pylist() for column in head.columns))),
+    )
 
 
 def _cell(value: Any) -> Any:
@@ -70,7 +82,13 @@ def _cell(value: Any) -> Any:
     if value is None or (value != value) is True or type(value).__name__ == "NAType":
         # Comparing an array returns an array, and NA returns NA.
         return None
-    if type(value) is bool or type(value) is int and abs(value) < 1 << 53 or type(value) is float and abs(value) != float("inf"):
+    if (
+        type(value) is bool
+        or type(value) is int
+        and abs(value) < 1 << 53
+        or type(value) is float
+        and abs(value) != float("inf")
+    ):
         return value
     text = str(value)
     return text if len(text) <= MAX_CELL_LENGTH else f"{text[: MAX_CELL_LENGTH - 1]}…"

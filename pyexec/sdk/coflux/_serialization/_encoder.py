@@ -82,7 +82,9 @@ class Encoder:
             return known
         # Keys are computed from the object itself.
         readable = value if self._keyed else _readable(value)
-        return self._reference(value) if readable is value else self._encode_display(value, readable)
+        return (
+            self._reference(value) if readable is value else self._encode_display(value, readable)
+        )
 
     def _encode_display(self, value: object, readable: object) -> object:
         """Encodes the display form of an object."""
@@ -157,7 +159,9 @@ class Encoder:
         """
         if self.key_bytes:
             return not self._plain
-        pickled = any(reference[0] == "fragment" and reference[1] != "bytes" for reference in self.references)
+        pickled = any(
+            reference[0] == "fragment" and reference[1] != "bytes" for reference in self.references
+        )
         return pickled or self.frozen or bool(self.classes)
 
     def inexact(self, value: Any) -> None:
@@ -200,13 +204,21 @@ class Encoder:
     def _frozenset(self, value: frozenset[Any]) -> dict[str, object]:
         self._grow(len(value))
         self.frozen = True
-        return {"type": "set", "items": [self.encode(item) for item in ordered(value)], "frozen": True}
+        return {
+            "type": "set",
+            "items": [self.encode(item) for item in ordered(value)],
+            "frozen": True,
+        }
 
     def _dict(self, value: dict[Any, Any]) -> dict[str, object]:
         self._grow(2 * len(value))
         self._track_sharing(value)
         wrapper: dict[str, object] = {"type": "dict", "items": []}
-        if not self._keyed or "collections" in sys.modules and isinstance(value, sys.modules["collections"].OrderedDict):
+        if (
+            not self._keyed
+            or "collections" in sys.modules
+            and isinstance(value, sys.modules["collections"].OrderedDict)
+        ):
             wrapper["items"] = [self.encode(part) for pair in value.items() for part in pair]
             return wrapper
         keys = list(value)
@@ -216,7 +228,9 @@ class Encoder:
         if order != keys:
             # References stay numbered in sorted order, as for equal dicts.
             places = {key: 2 * place for place, key in enumerate(order)}
-            wrapper["items"] = [part for key in keys for part in in_order[places[key] : places[key] + 2]]
+            wrapper["items"] = [
+                part for key in keys for part in in_order[places[key] : places[key] + 2]
+            ]
             self.reordered.append((wrapper, in_order))
         return wrapper
 
@@ -228,11 +242,19 @@ class Encoder:
             for name in ("datetime", "date", "time"):
                 if isinstance(value, getattr(datetime, name)):
                     # NaT of pandas.
-                    return None if value != value else self._temporal(name, getattr(datetime, name), value)
+                    return (
+                        None
+                        if value != value
+                        else self._temporal(name, getattr(datetime, name), value)
+                    )
             if isinstance(value, datetime.timedelta):
                 seconds = value.total_seconds()
                 largest = abs(value.days) >= 999999999  # the seconds may round up and overflow
-                if type(value) is not datetime.timedelta or largest or datetime.timedelta(seconds=seconds) != value:
+                if (
+                    type(value) is not datetime.timedelta
+                    or largest
+                    or datetime.timedelta(seconds=seconds) != value
+                ):
                     self.inexact(value)
                 return {"type": "duration", "value": seconds}
         for module, name in (("decimal", "Decimal"), ("uuid", "UUID")):
@@ -240,9 +262,15 @@ class Encoder:
                 if type(value) is not getattr(sys.modules[module], name):
                     self.inexact(value)
                 return {"type": module, "value": str(value)}
-        if "coflux._streams" in sys.modules and isinstance(value, sys.modules["coflux._streams"].Stream):
+        if "coflux._streams" in sys.modules and isinstance(
+            value, sys.modules["coflux._streams"].Stream
+        ):
             return value._wire()  # type: ignore[no-any-return]
-        if "coflux._files" in sys.modules and isinstance(value, sys.modules["coflux._files"].File) and not self._shown:
+        if (
+            "coflux._files" in sys.modules
+            and isinstance(value, sys.modules["coflux._files"].File)
+            and not self._shown
+        ):
             asset = sys.modules["coflux._files"].to_asset(value)
             self.referred[id(value)] = len(self.references), value
             wrapper = {**self._refer(self._make_reference(asset)), "file": True}
@@ -276,7 +304,11 @@ class Encoder:
             wrapper["fold"] = 1
         if type(value) is kind and type(zone).__name__ == "ZoneInfo" and zone.key:
             wrapper["zone"] = zone.key
-        elif type(value) is not kind or zone is not None and repr(zone) != repr(kind.fromisoformat(wrapper["value"]).tzinfo):
+        elif (
+            type(value) is not kind
+            or zone is not None
+            and repr(zone) != repr(kind.fromisoformat(wrapper["value"]).tzinfo)
+        ):
             self.inexact(value)
         return wrapper
 
@@ -286,20 +318,32 @@ class Encoder:
         if name not in self._not_finite:
             from coflux._serialization import _fragments
 
-            self._not_finite[name] = self._refer(self._fragment(*_fragments.pickled(value, self.directory)))
+            self._not_finite[name] = self._refer(
+                self._fragment(*_fragments.pickled(value, self.directory))
+            )
         return self._not_finite[name]
 
-    def _reference(self, value: Any, pickled: Callable[[Any, str], tuple[str, str, dict[str, str]]] | None = None) -> object:
+    def _reference(
+        self,
+        value: Any,
+        pickled: Callable[[Any, str], tuple[str, str, dict[str, str]]] | None = None,
+    ) -> object:
         if id(value) in self.referred and self._has_identity(value):
             raise PickleWhole
         try:
-            reference = self._make_reference(value) if pickled is None else self._fragment(*pickled(value, self.directory))
+            reference = (
+                self._make_reference(value)
+                if pickled is None
+                else self._fragment(*pickled(value, self.directory))
+            )
         except Unpicklable as exc:
             if self._shown:
                 return repr(value)
             if self._within:
                 raise PickleWhole from None  # the enclosing object may omit it when pickled
-            raise TypeError(f"{self.source or 'this is'} {'' if value is self.top else 'a value with '}{exc}") from None
+            raise TypeError(
+                f"{self.source or 'this is'} {'' if value is self.top else 'a value with '}{exc}"
+            ) from None
         self.referred[id(value)] = len(self.references), value
         wrapper = self._refer(reference)
         if reference[0] == "fragment" and reference[1] in ("pickle", "exact"):
@@ -327,7 +371,11 @@ class Encoder:
         shared.
         """
         kind: Any = type(value)
-        if self._shown or kind.__eq__ is not object.__eq__ or isinstance(value, (type, type(write_file))):
+        if (
+            self._shown
+            or kind.__eq__ is not object.__eq__
+            or isinstance(value, (type, type(write_file)))
+        ):
             return False
         return not ("enum" in sys.modules and isinstance(value, sys.modules["enum"].Enum))
 
@@ -339,7 +387,9 @@ class Encoder:
             return ["execution", value.id, value.module, value.target]
         if isinstance(value, Input):
             return ["input", value.id]
-        if "coflux._assets" in sys.modules and isinstance(value, sys.modules["coflux._assets"].Asset):
+        if "coflux._assets" in sys.modules and isinstance(
+            value, sys.modules["coflux._assets"].Asset
+        ):
             return ["asset", value.id, *value.metadata]
         if isinstance(value, (bytes, bytearray)):
             if type(value) not in (bytes, bytearray):
@@ -385,7 +435,9 @@ def short_repr(value: Any) -> str:
         return f"{kind.__name__}.{value.name}"
     if "pathlib" in sys.modules and isinstance(value, sys.modules["pathlib"].PurePath):
         return str(value) if len(str(value)) <= 2 * MAX_REPR_LENGTH else ""
-    if kind.__module__.partition(".")[0] not in sys.stdlib_module_names and not hasattr(kind, "__dataclass_fields__"):
+    if kind.__module__.partition(".")[0] not in sys.stdlib_module_names and not hasattr(
+        kind, "__dataclass_fields__"
+    ):
         return ""
     try:
         text = repr(value)
@@ -409,7 +461,8 @@ def format_call(name: str, arguments: Iterable[Any]) -> str:
 
 
 def _readable(value: Any) -> object:
-    """Returns the display form of an object that JSON lacks, or the object itself if it has none.
+    """Returns the display form of an object that JSON lacks, or the object itself if
+    it has none.
     """
     kind = type(value)
     if "<locals>" in kind.__qualname__:
@@ -427,9 +480,16 @@ def _readable(value: Any) -> object:
     if not hasattr(kind, "__dataclass_fields__"):
         return value
     try:
-        shown = {field.name: getattr(value, field.name, None) for field in sys.modules["dataclasses"].fields(value) if field.repr}
+        shown = {
+            field.name: getattr(value, field.name, None)
+            for field in sys.modules["dataclasses"].fields(value)
+            if field.repr
+        }
     except Exception:
         # For example, SQLAlchemy loads some fields when they are read, which needs a session.
         return value
-    large = any(isinstance(part, (str, list, dict, tuple, set, frozenset)) and len(part) > MAX_DISPLAY_SIZE for part in shown.values())
+    large = any(
+        isinstance(part, (str, list, dict, tuple, set, frozenset)) and len(part) > MAX_DISPLAY_SIZE
+        for part in shown.values()
+    )
     return value if large else shown

@@ -77,15 +77,28 @@ class EnginePaths:
                     done = done[: -len(prefix)] + "\0<files>"
                     break
             done += f"\0<{asset_id}>{rest}"
-            is_file = rest.startswith(name) and rest[len(name) :].removeprefix(".")[:1] in _AFTER_PATH
+            is_file = (
+                rest.startswith(name) and rest[len(name) :].removeprefix(".")[:1] in _AFTER_PATH
+            )
             local = local or not (is_file and unmodified())
         return done, local
 
     def _resolve(self) -> list[tuple[str, str]]:
         """Returns each spelling of each directory with its name, the longest first."""
         if self._roots is None:
-            names = {each: name for name, path in self._directories.items() if path for each in (path, os.path.realpath(path))}
+            names = {
+                each: name
+                for name, path in self._directories.items()
+                if path
+                for each in (path, os.path.realpath(path))
+            }
             texts = [FILE_PREFIX, *names]
-            self._needles = [*{needle for text in texts for needle in (os.fsencode(text), _json.dumps(text)[1:-1])}]
+            self._needles = [
+                *{
+                    needle
+                    for text in texts
+                    for needle in (os.fsencode(text), _json.dumps(text)[1:-1])
+                }
+            ]
             self._roots = sorted(names.items(), key=lambda pair: -len(pair[0]))
         return self._roots

@@ -28,7 +28,9 @@ _PLAIN = frozenset((dict, list, tuple, set, bool, bytes))
 
 # Advice for unpicklable values, by type name.
 _ADVICE = {
-    "generator": "use list(...), or coflux.stream(...) to hand over each item as soon as it is there",
+    "generator": (
+        "use list(...), or coflux.stream(...) to hand over each item as soon as it is there"
+    ),
     "async_generator": "use [item async for item in ...]",
     "coroutine": "await it",
     "map": "use list(...)",
@@ -46,9 +48,24 @@ _ADVICE = {
 
 def unpicklable(value: Any, exc: Exception) -> _wire.Unpicklable:
     kind = type(value).__name__
-    base = next((base.__name__ for base in (dict, list, tuple) if isinstance(value, base) and type(value) is not base), None)
-    instead = _ADVICE["type"] if "<locals>" in type(value).__qualname__ else _ADVICE.get(kind) or f"it cannot be pickled ({exc})" + (f"; use {base}(...)" if base else "")
-    return _wire.Unpicklable(f"{'an' if kind[0] in 'aeiouAEIOU' else 'a'} {kind}, which cannot leave its process: {instead}")
+    base = next(
+        (
+            base.__name__
+            for base in (dict, list, tuple)
+            if isinstance(value, base) and type(value) is not base
+        ),
+        None,
+    )
+    instead = (
+        _ADVICE["type"]
+        if "<locals>" in type(value).__qualname__
+        else _ADVICE.get(kind)
+        or f"it cannot be pickled ({exc})" + (f"; use {base}(...)" if base else "")
+    )
+    return _wire.Unpicklable(
+        f"{'an' if kind[0] in 'aeiouAEIOU' else 'a'} {kind}, which cannot leave its process:"
+        f" {instead}"
+    )
 
 
 class _Names:
@@ -67,7 +84,11 @@ class Pickler(_failures.Pickler):
     def reducer_override(self, obj: Any) -> Any:
         if isinstance(obj, type):
             generic = obj.__dict__.get("__pydantic_generic_metadata__") or {}
-            return (getitem, (generic["origin"], generic["args"])) if generic.get("origin") else NotImplemented
+            return (
+                (getitem, (generic["origin"], generic["args"]))
+                if generic.get("origin")
+                else NotImplemented
+            )
         if not _is_model(obj):
             return super().reducer_override(obj)
         reduced = obj.__reduce_ex__(4)
@@ -89,8 +110,16 @@ def _dumps(value: Any, named: Callable[[Any], Any] | None = None) -> bytes:
     out = io.BytesIO()
     pickler = (Pickler if "pydantic" in sys.modules else _failures.Pickler)(out, protocol)
     if named is not None:
-        kinds = (("coflux._handles", "Execution"), ("coflux._handles", "Input"), ("coflux._assets", "Asset"))
-        named_types = {getattr(sys.modules[module], name): named for module, name in kinds if module in sys.modules}
+        kinds = (
+            ("coflux._handles", "Execution"),
+            ("coflux._handles", "Input"),
+            ("coflux._assets", "Asset"),
+        )
+        named_types = {
+            getattr(sys.modules[module], name): named
+            for module, name in kinds
+            if module in sys.modules
+        }
         pickler.dispatch_table = {**copyreg.dispatch_table, **named_types}
     pickler.dump(value)
     return out.getvalue()
@@ -161,7 +190,9 @@ def add_exact(wire: dict[str, Any], value: Any, encoder: Encoder) -> None:
         wire["exact"] = binascii.b2a_base64(data, newline=False).decode()
         return
     path = _wire.write_file(data, encoder.directory, ".pickle")
-    encoder.references.append(["fragment", "exact", path, len(data), {"type": type(value).__name__}])
+    encoder.references.append(
+        ["fragment", "exact", path, len(data), {"type": type(value).__name__}]
+    )
 
 
 def subclass_state(value: Any) -> bytes:
@@ -193,7 +224,12 @@ class _Unpickler(pickle.Unpickler):
         return None if self.resolve is None else self.resolve(index)
 
 
-def decode_exact(value: dict[str, Any], references: list[list[Any]], notes: dict[int, dict[str, Any]], resolve: Resolver) -> Any:
+def decode_exact(
+    value: dict[str, Any],
+    references: list[list[Any]],
+    notes: dict[int, dict[str, Any]],
+    resolve: Resolver,
+) -> Any:
     """Loads the exact pickle that is attached to a wire value."""
     if "exact" in value:
         return _load(binascii.a2b_base64(value["exact"]), resolve=resolve)
@@ -211,7 +247,9 @@ def _load(data: bytes, kind: str = "", resolve: Resolver | None = None) -> Any:
         raise ValueError(f"{what} cannot be read here: {type(exc).__name__}: {exc}") from exc
 
 
-def pickled(value: Any, directory: str, named: Callable[[Any], Any] | None = None) -> tuple[str, str, dict[str, str]]:
+def pickled(
+    value: Any, directory: str, named: Callable[[Any], Any] | None = None
+) -> tuple[str, str, dict[str, str]]:
     """Writes a pickle and returns its format, file and metadata, or raises Unpicklable.
 
     named reduces handles and assets.
@@ -230,10 +268,15 @@ def round_trip(value: Any) -> tuple[Any, int]:
 
 
 def decode(
-    format: str, path: str | None, metadata: dict[str, Any], made: list[Any] | None = None,
+    format: str,
+    path: str | None,
+    metadata: dict[str, Any],
+    made: list[Any] | None = None,
     resolve: Resolver | None = None,
-) -> Any:  # fmt: skip
-    """Loads a fragment, or returns None without a file or a known format. made is its provenance.
+) -> Any:
+    """Loads a fragment, or returns None without a file or a known format.
+
+    made is its provenance.
     """
     if not path or format not in ("bytes", "pickle", "json", "parquet"):
         return None

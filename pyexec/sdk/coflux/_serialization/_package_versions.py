@@ -27,11 +27,16 @@ def provenance(value: Any) -> list[object] | None:
             item = next(iter(item.values() if type(item) is dict else item))
     package = type(item).__module__.partition(".")[0]
     version = _version(package)
-    return [package, version, os.environ.get("COFLUX_NODE", ""), _shape(value, package)] if version else None
+    return (
+        [package, version, os.environ.get("COFLUX_NODE", ""), _shape(value, package)]
+        if version
+        else None
+    )
 
 
 def read(load: Callable[[], Any], by: list[Any], kind: str) -> Any:
-    """Loads a value, and raises if a version mismatch has made it unreadable or changed its shape.
+    """Loads a value, and raises if a version mismatch has made it unreadable or
+    changed its shape.
     """
     package, version, _, shape = by
     try:
@@ -39,19 +44,26 @@ def read(load: Callable[[], Any], by: list[Any], kind: str) -> Any:
     except Exception as exc:
         if _version(package) in ("", version):
             raise
-        raise ValueError(f"{_difference(by, kind)}. {str(exc)[:1].upper()}{str(exc)[1:]}. Install the same version on both") from exc
+        raise ValueError(
+            f"{_difference(by, kind)}. {str(exc)[:1].upper()}{str(exc)[1:]}. Install the same"
+            " version on both"
+        ) from exc
     here = _version(package)
     if here in ("", version):
         return value
     text = _difference(by, kind)
     if shape is not None and _shape(value, package) != shape:
-        raise ValueError(f"{text}, which cannot read it: its shape would be {_shape(value, package)}, not {shape}. Install the same version on both")
+        raise ValueError(
+            f"{text}, which cannot read it: its shape would be {_shape(value, package)}, not"
+            f" {shape}. Install the same version on both"
+        )
     _differences[text] = here.partition(".")[0] != version.partition(".")[0]
     return value
 
 
 def differences(failed: bool) -> list[str]:
-    """Returns and clears the mismatches to report: all after a failure, otherwise only major ones.
+    """Returns and clears the mismatches to report: all after a failure, otherwise
+    only major ones.
     """
     found = [text for text, large in _differences.items() if large or failed]
     _differences.clear()
@@ -62,7 +74,10 @@ def _difference(by: list[Any], kind: str) -> str:
     package, version, node, _ = by
     here = os.environ.get("COFLUX_NODE", "")
     there = f" on the node {node}" if node else ""
-    return f"a {kind} was made by {package} {version}{there}, and {f'the node {here}' if here else 'this process'} has {package} {_version(package)}"
+    return (
+        f"a {kind} was made by {package} {version}{there}, and"
+        f" {f'the node {here}' if here else 'this process'} has {package} {_version(package)}"
+    )
 
 
 def _version(package: str) -> str:

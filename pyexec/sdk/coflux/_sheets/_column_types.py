@@ -21,25 +21,43 @@ Readings = dict[str, Any]
 _ANY = ""
 
 _NUMBER_TYPES: tuple[Any, ...] = (Decimal, float, int)
-_CURRENCY = re.compile(r"(?:US|[ACR])?\$|[€£¥₹₩₽₺₪]|EUR|USD|GBP|CHF|JPY|CNY|CAD|AUD|SEK|NOK|DKK|PLN|CZK|HUF|INR|BRL|zł|Kč|kr\.?|Fr\.")
-_SIGNED = re.compile(r"\((?P<parentheses>.+)\)|(?P<sign>[-+]?) *(?P<plain>.*[^-])|(?P<trailing>.+)-")
+_CURRENCY = re.compile(
+    r"(?:US|[ACR])?\$|[€£¥₹₩₽₺₪]|EUR|USD|GBP|CHF|JPY|CNY|CAD|AUD|SEK|NOK|DKK|PLN|CZK|HUF|INR|BRL|zł|Kč|kr\.?|Fr\."
+)
+_SIGNED = re.compile(
+    r"\((?P<parentheses>.+)\)|(?P<sign>[-+]?) *(?P<plain>.*[^-])|(?P<trailing>.+)-"
+)
 _NUMBERS = {
     point: re.compile(
-        rf"(?P<whole>\d*|[1-9]\d{{0,2}}(?P<group>[{group} '])\d{{3}}(?:(?P=group)\d{{3}})*{indian})(?:[{point}](?P<fraction>\d*))?(?P<exponent>[eE][-+]?\d{{1,3}})?",
+        rf"(?P<whole>\d*|[1-9]\d{{0,2}}(?P<group>[{group}"
+        rf" '])\d{{3}}(?:(?P=group)\d{{3}})*{indian})(?:[{point}](?P<fraction>\d*))?(?P<exponent>[eE][-+]?\d{{1,3}})?",
         re.ASCII,
     )
     for point, group, indian in [(".", ",", r"|[1-9]\d?(?:,\d\d)+,\d{3}"), (",", ".", "")]
 }
-_PLAIN_SIGNS = str.maketrans("−–’\xa0\u202f\u2009０１２３４５６７８９．，－／：", "--'   0123456789.,-/:")
+_PLAIN_SIGNS = str.maketrans(
+    "−–’\xa0\u202f\u2009０１２３４５６７８９．，－／：", "--'   0123456789.,-/:"
+)
 # 120,- is a whole amount, not a negative one.
 _NO_CENTS = re.compile(r"(?<=\d[.,])(?:--?|—)(?=\)?$)")
-_TOTAL = re.compile(r"\b(?:sub|zwischen|end)?(?:tota+l|sum|som|gesamt|celkem|razem|итог|合計|合计|小計)", re.IGNORECASE)
+_TOTAL = re.compile(
+    r"\b(?:sub|zwischen|end)?(?:tota+l|sum|som|gesamt|celkem|razem|итог|合計|合计|小計)",
+    re.IGNORECASE,
+)
 _TOTAL_LABEL = re.compile(r"(?:sub|grand )?total:?|(?:zwischen|gesamt)?summe:?", re.IGNORECASE)
 
-_MONTHS = "january february march april may june july august september october november december".split()
-_TIME = r"(?P<hour>\d\d?):(?P<minute>\d\d)(?::(?P<second>\d\d)(?:[.,](?P<fraction>\d+))?)? ?(?P<half>[AP]M)? ?(?P<zone>Z|UTC|[-+]\d\d(?::?[0-5]\d)?)?"
+_MONTHS = (
+    "january february march april may june july august september october november december".split()
+)
+_TIME = (
+    r"(?P<hour>\d\d?):(?P<minute>\d\d)(?::(?P<second>\d\d)(?:[.,](?P<fraction>\d+))?)?"
+    r" ?(?P<half>[AP]M)? ?(?P<zone>Z|UTC|[-+]\d\d(?::?[0-5]\d)?)?"
+)
 _DATE_AND_TIME = re.compile(rf"(?P<date>.+?)(?:(?:T|,? +){_TIME})?", re.IGNORECASE | re.ASCII)
-_DATE = re.compile(r"(\d+|[a-z]+)([-./ ]) ?(\d+|[a-z]+)[-./, ] ?(\d+)\.?|(\d{4})()(\d\d)(\d\d)", re.IGNORECASE | re.ASCII)
+_DATE = re.compile(
+    r"(\d+|[a-z]+)([-./ ]) ?(\d+|[a-z]+)[-./, ] ?(\d+)\.?|(\d{4})()(\d\d)(\d\d)",
+    re.IGNORECASE | re.ASCII,
+)
 _BOOLEANS = {"true": True, "yes": True, "1": True, "false": False, "no": False, "0": False}
 
 
@@ -48,16 +66,24 @@ def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
     values = {number: row[column] for number, row in table.rows.items() if row[column] is not None}
 
     def refuse(number: int, problem: str) -> ValueError:
-        return ValueError(f"Row {number} of {table.source} has {quote(values[number])} in the column {column}, {problem}.")
+        return ValueError(
+            f"Row {number} of {table.source} has {quote(values[number])} in the column {column},"
+            f" {problem}."
+        )
 
     if kind in _TYPES:
         if kind in _NUMBER_TYPES:
             _check_one_currency(values, refuse)
         converted = _in_one_format(values, *_TYPES[kind], refuse)
-        if _TYPES[kind][0] in (_dates, _datetimes) and (short := next((number for number, value in values.items() if _has_short_year(value)), None)):
+        if _TYPES[kind][0] in (_dates, _datetimes) and (
+            short := next(
+                (number for number, value in values.items() if _has_short_year(value)), None
+            )
+        ):
             table.warnings.append(
-                f"The column {column} of {table.source} has years with two digits, which were read as 1969 to 2068: "
-                f"{quote(values[short])} in row {short} is in {converted[short].year}."
+                f"The column {column} of {table.source} has years with two digits, which were read"
+                f" as 1969 to 2068: {quote(values[short])} in row {short} is in"
+                f" {converted[short].year}."
             )
     else:
         converted = {}
@@ -74,13 +100,21 @@ def warn_about_totals(table: Table, columns: Iterable[str]) -> None:
     """Warns of rows that add up a converted column, because a sum would count them twice."""
     found = sorted({number for column in columns for number in _totals(table, column)})
     if found:
-        table.warnings.append(f"What looks like a total in {table.source} was read like any other row ({row_numbers(found)}): check that it is not counted twice.")
+        table.warnings.append(
+            f"What looks like a total in {table.source} was read like any other row"
+            f" ({row_numbers(found)}): check that it is not counted twice."
+        )
 
 
 def _totals(table: Table, column: str) -> Iterator[int]:
-    """Yields the rows that are called a total, or may be one and equal the sum of the rows above.
+    """Yields the rows that are called a total, or may be one and equal the sum of
+    the rows above.
     """
-    amounts = {number: float(row[column]) for number, row in table.rows.items() if type(row[column]) in _NUMBER_TYPES}
+    amounts = {
+        number: float(row[column])
+        for number, row in table.rows.items()
+        if type(row[column]) in _NUMBER_TYPES
+    }
     whole = section = 0.0
     last = max(amounts, default=0)
     for count, (number, amount) in enumerate(amounts.items()):
@@ -95,7 +129,12 @@ def _totals(table: Table, column: str) -> Iterator[int]:
             whole, section = whole + amount, section + amount
 
 
-def _in_one_format(values: dict[int, Any], read: Callable[[Any], Readings], noun: str, refuse: Callable[[int, str], ValueError]) -> dict[int, Any]:
+def _in_one_format(
+    values: dict[int, Any],
+    read: Callable[[Any], Readings],
+    noun: str,
+    refuse: Callable[[int, str], ValueError],
+) -> dict[int, Any]:
     readings = {number: read(value) for number, value in values.items()}
     formats: list[str] = []
     decisive = 0  # the row that last narrowed the formats
@@ -106,7 +145,11 @@ def _in_one_format(values: dict[int, Any], read: Callable[[Any], Readings], noun
             continue
         fitting = [each for each in formats or found if each in found]
         if not fitting:
-            raise refuse(number, f"but row {decisive} has {quote(values[decisive])}: write the whole column in one format")
+            raise refuse(
+                number,
+                f"but row {decisive} has {quote(values[decisive])}: write the whole column in one"
+                " format",
+            )
         if fitting != formats:
             formats, decisive = fitting, number
     converted = {}
@@ -121,10 +164,18 @@ def _in_one_format(values: dict[int, Any], read: Callable[[Any], Readings], noun
 
 def _ambiguous(one: Any, other: Any) -> str:
     if isinstance(one, date):
-        one, other = (f"{day.day} {_MONTHS[day.month - 1].title()} {day.year}" for day in (one, other))
-        return f"which can mean {one} or {other}: write the dates like 2026-12-31, or send the table as .xlsx with date cells"
+        one, other = (
+            f"{day.day} {_MONTHS[day.month - 1].title()} {day.year}" for day in (one, other)
+        )
+        return (
+            f"which can mean {one} or {other}: write the dates like 2026-12-31, or send the table"
+            " as .xlsx with date cells"
+        )
     small, large = sorted((Decimal(str(one)), Decimal(str(other))), key=abs)
-    return f"which can mean {large:.0f} or {small.normalize():f}: write the numbers without thousands separators and with two or four decimals, or send the table as .xlsx with number cells"
+    return (
+        f"which can mean {large:.0f} or {small.normalize():f}: write the numbers without thousands"
+        " separators and with two or four decimals, or send the table as .xlsx with number cells"
+    )
 
 
 def _check_one_currency(values: dict[int, Any], refuse: Callable[[int, str], ValueError]) -> None:
@@ -133,7 +184,11 @@ def _check_one_currency(values: dict[int, Any], refuse: Callable[[int, str], Val
         if isinstance(value, str) and (found := _CURRENCY.search(value)):
             first = first or (number, found[0])
             if found[0] != first[1]:
-                raise refuse(number, f"but row {first[0]} has {quote(values[first[0]])}: use one currency for the whole column")
+                raise refuse(
+                    number,
+                    f"but row {first[0]} has {quote(values[first[0]])}: use one currency for the"
+                    " whole column",
+                )
 
 
 def _decimals(value: Any) -> Readings:
@@ -159,20 +214,34 @@ def _decimals(value: Any) -> Readings:
     found = {}
     for point, pattern in _NUMBERS.items():
         parts = pattern.fullmatch(signed["plain"] or signed["parentheses"] or signed["trailing"])
-        if parts and (parts["whole"] or parts["fraction"]) and not (parts["exponent"] and not (parts["whole"] or "0").isdigit()):
-            found[point] = Decimal(f"{sign}{re.sub('[^0-9]', '', parts['whole'])}.{parts['fraction'] or ''}{parts['exponent'] or ''}")
+        if (
+            parts
+            and (parts["whole"] or parts["fraction"])
+            and not (parts["exponent"] and not (parts["whole"] or "0").isdigit())
+        ):
+            found[point] = Decimal(
+                f"{sign}{re.sub('[^0-9]', '', parts['whole'])}.{parts['fraction'] or ''}{parts['exponent'] or ''}"
+            )
     return found
 
 
 def _floats(value: Any) -> Readings:
-    return {_ANY: value} if type(value) is float else {key: float(number) for key, number in _decimals(value).items()}
+    return (
+        {_ANY: value}
+        if type(value) is float
+        else {key: float(number) for key, number in _decimals(value).items()}
+    )
 
 
 def _integers(value: Any) -> Readings:
     if isinstance(value, str) and re.search(r"\d[eE]", value):
         # 1.23E+11 is what Excel leaves of a long id.
         return {}
-    return {key: int(number) for key, number in _decimals(value).items() if number == number.to_integral_value()}
+    return {
+        key: int(number)
+        for key, number in _decimals(value).items()
+        if number == number.to_integral_value()
+    }
 
 
 def _date_fields(value: str) -> tuple[re.Match[str] | None, list[str]]:
@@ -208,11 +277,17 @@ def _datetimes(value: Any) -> Readings:
             orders["year first"] = first, second, third
     found = {}
     for key, (year, month, day) in orders.items():
-        names = [number for number, name in enumerate(_MONTHS, 1) if len(month) >= 3 and name.startswith(month.lower())]
+        names = [
+            number
+            for number, name in enumerate(_MONTHS, 1)
+            if len(month) >= 3 and name.startswith(month.lower())
+        ]
         century = 0 if len(year) == 4 else 1900 if year >= "69" else 2000
         with contextlib.suppress(ValueError, OverflowError):
             if len(year) in (2, 4):
-                found[key] = datetime.combine(date(century + int(year), names[0] if names else int(month), int(day)), clock)
+                found[key] = datetime.combine(
+                    date(century + int(year), names[0] if names else int(month), int(day)), clock
+                )
     return found
 
 

@@ -1,4 +1,4 @@
-"""Makes a table of a CSV file. The requested headings determine the separator."""
+"""Reads a table from a CSV file. The requested headings determine the separator."""
 
 from __future__ import annotations
 
@@ -24,8 +24,12 @@ _SPLIT_CELL = re.compile(r"(?:^|,)[^\w,]{0,2}\d[\d.]*,\d|[^\W\d], [^\W\d]")
 
 # Files that get the name .xls or .csv without being tables of text.
 _OTHER_FORMATS = {
-    r"<\?xml.*urn:schemas-microsoft-com:office:spreadsheet": "an XML spreadsheet: open it in a spreadsheet program and save it as .xlsx or .csv",
-    r"(?:<|MIME-Version:).*?<?\b(?:html|table)\b": "a web page (HTML): open it in a spreadsheet program and save it as .xlsx or .csv",
+    r"<\?xml.*urn:schemas-microsoft-com:office:spreadsheet": (
+        "an XML spreadsheet: open it in a spreadsheet program and save it as .xlsx or .csv"
+    ),
+    r"(?:<|MIME-Version:).*?<?\b(?:html|table)\b": (
+        "a web page (HTML): open it in a spreadsheet program and save it as .xlsx or .csv"
+    ),
     r"%PDF-": "a PDF, not a spreadsheet: send the table as .xlsx or .csv",
     r".*[\x00-\x08]": "not a spreadsheet or a text file: send the table as .xlsx or .csv",
 }
@@ -39,12 +43,17 @@ class _Record(NamedTuple):
 
 def read(path: Path, headings: Headings, encoding: str | None) -> Table:
     data = path.read_bytes()
-    table = _encodings.read(path.name, data, encoding, headings.columns, lambda text: _parse(path.name, text, headings))
+    table = _encodings.read(
+        path.name, data, encoding, headings.columns, lambda text: _parse(path.name, text, headings)
+    )
     if table is not None:
         return table
     start = _encodings.preview(data).strip()
     if not start:
-        raise ValueError(f"{path.name} is empty, so it has no column with the heading {' or '.join(headings.columns)}.")
+        raise ValueError(
+            f"{path.name} is empty, so it has no column with the heading"
+            f" {' or '.join(headings.columns)}."
+        )
     for pattern, cause in _OTHER_FORMATS.items():
         if re.match(pattern, start, re.IGNORECASE | re.DOTALL):
             raise ValueError(f"{path.name} is {cause}.")
@@ -59,7 +68,10 @@ def _parse(name: str, text: str, headings: Headings) -> Table | None:
         for record in islice(records, MAX_HEADING_ROW):
             if headings.match(record.cells):
                 return _table(name, headings, record, records, separator)
-            if any(headings.match(line.replace('"', "").split(separator)) for line in _LINE_BREAK.split(record.text, MAX_HEADING_ROW)):
+            if any(
+                headings.match(line.replace('"', "").split(separator))
+                for line in _LINE_BREAK.split(record.text, MAX_HEADING_ROW)
+            ):
                 swallowed = record.number
     if swallowed:
         raise _stray_quote(name, swallowed)
@@ -76,19 +88,28 @@ def _records(name: str, text: str, separator: str) -> Iterator[_Record]:
 
     number = 0
     try:
-        for number, cells in enumerate(csv.reader(lines(), delimiter=separator, skipinitialspace=True), 1):
+        for number, cells in enumerate(
+            csv.reader(lines(), delimiter=separator, skipinitialspace=True), 1
+        ):
             yield _Record(number, cells, "".join(consumed))
             consumed.clear()
     except csv.Error:  # a cell is longer than csv.field_size_limit()
         if len(consumed) > 1:
             raise _stray_quote(name, number + 1) from None
-        raise ValueError(f"Row {number + 1} of {name} has a value of more than {csv.field_size_limit():,} characters: send the table as .xlsx or .csv.") from None
+        raise ValueError(
+            f"Row {number + 1} of {name} has a value of more than {csv.field_size_limit():,}"
+            " characters: send the table as .xlsx or .csv."
+        ) from None
 
 
-def _table(name: str, headings: Headings, first: _Record, records: Iterator[_Record], separator: str) -> Table:
+def _table(
+    name: str, headings: Headings, first: _Record, records: Iterator[_Record], separator: str
+) -> Table:
     table = Table(name)
     positions, width = headings.positions(name, enumerate(first.cells)), len(first.cells)
-    field = re.compile(rf' *(?:"(?P<quoted>[^"]*(?:""[^"]*)*)(?P<closed>"?))?(?P<rest>[^{separator}\r\n]*)[{separator}]?')
+    field = re.compile(
+        rf' *(?:"(?P<quoted>[^"]*(?:""[^"]*)*)(?P<closed>"?))?(?P<rest>[^{separator}\r\n]*)[{separator}]?'
+    )
     if _has_stray_quote(first, field, separator, width):
         raise _stray_quote(name, first.number)
     lengths: Counter[int] = Counter()
@@ -104,14 +125,22 @@ def _table(name: str, headings: Headings, first: _Record, records: Iterator[_Rec
         if any(cells[width:]):
             raise _too_many_values(name, record.number, separator)
         if any(cells):
-            table.rows[record.number] = {column: cells[position] if position < len(cells) else None for column, position in positions.items()}
+            table.rows[record.number] = {
+                column: cells[position] if position < len(cells) else None
+                for column, position in positions.items()
+            }
             lengths[max(len(cells), width)] += 1
             if len(cells) > width:
                 longer.append(record)
     if joined:
-        table.warnings.append(f"Quotation marks join several lines of {name} into one row ({row_numbers(joined)}): remove them if these are separate rows.")
+        table.warnings.append(
+            f"Quotation marks join several lines of {name} into one row ({row_numbers(joined)}):"
+            " remove them if these are separate rows."
+        )
     if longer:
-        _check_longer_rows(table, longer, min(lengths, key=lambda length: (-lengths[length], length)), separator)
+        _check_longer_rows(
+            table, longer, min(lengths, key=lambda length: (-lengths[length], length)), separator
+        )
     return table
 
 
@@ -129,7 +158,12 @@ def _has_stray_quote(record: _Record, field: re.Pattern[str], separator: str, wi
         quoted = found["quoted"]
         if quoted is None or found["closed"] and not found["rest"].strip():
             continue
-        if not found["closed"] or _LINE_BREAK.search(quoted) or separator in quoted and len(record.cells) < width:
+        if (
+            not found["closed"]
+            or _LINE_BREAK.search(quoted)
+            or separator in quoted
+            and len(record.cells) < width
+        ):
             return True
     return False
 
@@ -147,7 +181,10 @@ def _lines_as_rows(record: _Record, separator: str, width: int) -> list[list[str
 
 def _check_longer_rows(table: Table, longer: list[_Record], usual: int, separator: str) -> None:
     """Distinguishes trailing separators from values that were shifted into an empty last column."""
-    unquoted = {record.number: re.sub(r'"[^"]*"', '""', record.text) if separator == "," else "" for record in longer}
+    unquoted = {
+        record.number: re.sub(r'"[^"]*"', '""', record.text) if separator == "," else ""
+        for record in longer
+    }
     if all(map(_SPLIT_THOUSANDS.search, unquoted.values())):
         raise _too_many_values(table.source, longer[0].number, separator)
     unusual = [record.number for record in longer if len(record.cells) > usual]
@@ -155,13 +192,22 @@ def _check_longer_rows(table: Table, longer: list[_Record], usual: int, separato
         if _SPLIT_CELL.search(unquoted[number]):
             raise _too_many_values(table.source, number, separator)
     if unusual:
-        table.warnings.append(f"{table.source} has more cells than headings in {row_numbers(unusual)}: check that the values are in the right columns.")
+        table.warnings.append(
+            f"{table.source} has more cells than headings in {row_numbers(unusual)}: check that the"
+            " values are in the right columns."
+        )
 
 
 def _stray_quote(name: str, row: int) -> ValueError:
-    return ValueError(f'Row {row} of {name} has a stray quotation mark (") that swallows the values after it: remove it, or send the table as .xlsx.')
+    return ValueError(
+        f'Row {row} of {name} has a stray quotation mark (") that swallows the values after it:'
+        " remove it, or send the table as .xlsx."
+    )
 
 
 def _too_many_values(name: str, row: int, separator: str) -> ValueError:
     sign = "a tab" if separator == "\t" else f'"{separator}"'
-    return ValueError(f"Row {row} of {name} has more values than there are headings: put quotation marks around values that contain {sign}, or send the table as .xlsx.")
+    return ValueError(
+        f"Row {row} of {name} has more values than there are headings: put quotation marks around"
+        f" values that contain {sign}, or send the table as .xlsx."
+    )

@@ -20,7 +20,10 @@ UNDECODABLE = "\udfff"
 codecs.register_error("coflux.mark", lambda error: (UNDECODABLE, getattr(error, "end")))
 
 _WESTERN = "cp1252"
-_OTHERS = "cp1250 cp1251 cp1253 cp1254 cp1255 cp1256 cp1257 cp874 cp932 cp949 cp950 gb18030 iso8859-2 iso8859-15 koi8-r cp850 cp852 cp866 mac-roman".split()
+_OTHERS = (
+    "cp1250 cp1251 cp1253 cp1254 cp1255 cp1256 cp1257 cp874 cp932 cp949 cp950 gb18030 iso8859-2"
+    " iso8859-15 koi8-r cp850 cp852 cp866 mac-roman".split()
+)
 _BOMS = {
     codecs.BOM_UTF8: "utf-8-sig", codecs.BOM_UTF32_LE: "utf-32", codecs.BOM_UTF32_BE: "utf-32",
     codecs.BOM_UTF16_LE: "utf-16", codecs.BOM_UTF16_BE: "utf-16",
@@ -36,11 +39,21 @@ _GARBLED_SHARE = 0.05
 
 # The letters of Windows-1252 that occur together in the words of one language.
 _ALPHABETS = {
-    "Catalan": "àèéíïòóúüç", "Czech, Slovak": "áäéíóôúýšž", "Danish, Norwegian": "æøåéüö", "Dutch": "éèëïöü",
-    "Estonian, Finnish": "äöõüšž", "Faroese": "áíóúýðæø", "French": "àâæçéèêëîïôœùûüÿ", "German": "äöüßé",
-    "Icelandic": "áéíóúýðþæö", "Italian": "àèéìòóù", "Portuguese": "áàâãçéêíóôõúü", "Spanish": "áéíóúñü",
-    "Swedish": "åäöéü", "Turkish": "çöüâîû",
-}  # fmt: skip
+    "Catalan": "àèéíïòóúüç",
+    "Czech, Slovak": "áäéíóôúýšž",
+    "Danish, Norwegian": "æøåéüö",
+    "Dutch": "éèëïöü",
+    "Estonian, Finnish": "äöõüšž",
+    "Faroese": "áíóúýðæø",
+    "French": "àâæçéèêëîïôœùûüÿ",
+    "German": "äöüßé",
+    "Icelandic": "áéíóúýðþæö",
+    "Italian": "àèéìòóù",
+    "Portuguese": "áàâãçéêíóôõúü",
+    "Spanish": "áéíóúñü",
+    "Swedish": "åäöéü",
+    "Turkish": "çöüâîû",
+}
 
 _WORD = re.compile(r"[^\x00-\x40\x5b-\x60\x7b-\x7f\xa0]+")
 _LETTERS = re.compile(r"[a-zA-ZÀ-ÖØ-öø-ÿŠšŽžŒœŸ]+")
@@ -78,7 +91,9 @@ _LIKELY_UTF8 = re.compile(r"[a-zA-Z][À-ž]|[À-ž][a-z]|[–—‘’“”€]
 Parse = Callable[[str], Table | None]
 
 
-def read(name: str, data: bytes, encoding: str | None, columns: Sequence[str], parse: Parse) -> Table | None:
+def read(
+    name: str, data: bytes, encoding: str | None, columns: Sequence[str], parse: Parse
+) -> Table | None:
     """Returns what parse makes of the decoded file, or None if it never finds the headings."""
     known = _unicode_encoding(data) or encoding or ("utf-8" if data.isascii() else None)
     table = parse(_decode(data, known or "utf-8"))
@@ -87,7 +102,10 @@ def read(name: str, data: bytes, encoding: str | None, columns: Sequence[str], p
         return table
     if damaged is not None and (known or _is_mostly_utf8(table)):
         label = (known or "utf-8").removesuffix("-sig").upper()
-        raise ValueError(f"Row {damaged[0]} of {name} has a character that is not valid {label}, in {quote(damaged[1])}: type it again, and {_SAVE_AS}.")
+        raise ValueError(
+            f"Row {damaged[0]} of {name} has a character that is not valid {label}, in"
+            f" {quote(damaged[1])}: type it again, and {_SAVE_AS}."
+        )
     if known:
         return None
     del table  # frees its rows before the next reading
@@ -130,7 +148,9 @@ def _is_mostly_utf8(table: Table | None) -> bool:
     cells = {cell for _, cell in _cells(table)}
     intact = [cell for cell in cells if UNDECODABLE not in cell and _LIKELY_UTF8.search(cell)]
     # Asian encodings match by chance now and then, but never with Latin letters.
-    return len(intact) * 3 > len(cells) or any(re.search("[a-z]{2}[À-ÿ]|[À-ÿ][a-z]{2}", cell) for cell in intact)
+    return len(intact) * 3 > len(cells) or any(
+        re.search("[a-z]{2}[À-ÿ]|[À-ÿ][a-z]{2}", cell) for cell in intact
+    )
 
 
 def _words(text: str) -> list[str]:
@@ -143,7 +163,11 @@ def _is_odd(word: str) -> bool:
         return True
     for letters in _LETTERS.findall(word):
         accented = {letter for letter in letters.lower() if not letter.isascii()}
-        if accented and _MISPLACED_LETTER.search(letters) or not any(accented.issubset(alphabet) for alphabet in _ALPHABETS.values()):
+        if (
+            accented
+            and _MISPLACED_LETTER.search(letters)
+            or not any(accented.issubset(alphabet) for alphabet in _ALPHABETS.values())
+        ):
             return True
     return False
 
@@ -162,22 +186,39 @@ def _check_western(name: str, data: bytes, table: Table, parse: Parse) -> Table:
         other = None
     if odd and other is not None:
         number, cell = next(_cells(other))
-        other.warnings.append(f"The encoding of {name} was guessed ({guess}): if row {number} does not say {quote(cell)}, {_SAVE_AS}.")
+        other.warnings.append(
+            f"The encoding of {name} was guessed ({guess}): if row {number} does not say"
+            f" {quote(cell)}, {_SAVE_AS}."
+        )
         return other
     if undefined or odd and len(odd) >= _GARBLED_SHARE * len(words):
         number, cell = words[(undefined or odd)[0]]
-        raise ValueError(f"Row {number} of {name} would be read as {quote(cell)}, because the file's encoding is not known: {_SAVE_AS}.")
+        raise ValueError(
+            f"Row {number} of {name} would be read as {quote(cell)}, because the file's encoding is"
+            f" not known: {_SAVE_AS}."
+        )
     doubtful = [words[word] for word in odd]
     if other is not None:
-        doubtful += [(number, cell) for number, cell in _cells(table) if cell not in other.rows.get(number, {}).values()]
+        doubtful += [
+            (number, cell)
+            for number, cell in _cells(table)
+            if cell not in other.rows.get(number, {}).values()
+        ]
     if doubtful:
-        table.warnings.append(f"Row {doubtful[0][0]} of {name} was read as {quote(doubtful[0][1])}: if that is garbled, {_SAVE_AS}.")
+        table.warnings.append(
+            f"Row {doubtful[0][0]} of {name} was read as {quote(doubtful[0][1])}: if that is"
+            f" garbled, {_SAVE_AS}."
+        )
     return table
 
 
 def _by_headings(name: str, data: bytes, parse: Parse) -> Table | None:
     """Reads a file in the encoding in which it has the headings, such as Částka or Сумма."""
-    tables = {encoding: table for encoding in _OTHERS if (table := parse(_decode(data, encoding))) is not None}
+    tables = {
+        encoding: table
+        for encoding in _OTHERS
+        if (table := parse(_decode(data, encoding))) is not None
+    }
     if not tables:
         return None
     clean = {encoding: table for encoding, table in tables.items() if _is_clean(table)}
@@ -187,9 +228,15 @@ def _by_headings(name: str, data: bytes, parse: Parse) -> Table | None:
     if (guess := _detect(data)) in clean:
         return clean[guess]
     number, cell = next(
-        (number, cell) for number, cell in _cells(first) if not _is_clean_text(cell) or any(other.rows.get(number) != first.rows[number] for other in others)
+        (number, cell)
+        for number, cell in _cells(first)
+        if not _is_clean_text(cell)
+        or any(other.rows.get(number) != first.rows[number] for other in others)
     )
-    raise ValueError(f"Row {number} of {name} may or may not say {quote(cell)}, because the file's encoding is not known: {_SAVE_AS}.")
+    raise ValueError(
+        f"Row {number} of {name} may or may not say {quote(cell)}, because the file's encoding is"
+        f" not known: {_SAVE_AS}."
+    )
 
 
 def _is_clean(table: Table) -> bool:
@@ -198,9 +245,14 @@ def _is_clean(table: Table) -> bool:
 
 def _is_clean_text(text: str) -> bool:
     """Reports whether a string has no sign of a wrong encoding, in whatever language it is."""
-    if UNDECODABLE in text or any(unicodedata.category(char) in ("Cc", "Co") for char in text if not char.isascii()):
+    if UNDECODABLE in text or any(
+        unicodedata.category(char) in ("Cc", "Co") for char in text if not char.isascii()
+    ):
         return False
-    return not re.search(rf"{_LETTER}(?:{_SYMBOL}|[©®«»ˇ˘˛˝─-▓]){_LETTER}|[a-zA-Z][Ͱ-ۿ]|[Ͱ-ۿ][a-zA-Z]", re.sub("[\u2e80-\uffff]", " ", text))
+    return not re.search(
+        rf"{_LETTER}(?:{_SYMBOL}|[©®«»ˇ˘˛˝─-▓]){_LETTER}|[a-zA-Z][Ͱ-ۿ]|[Ͱ-ۿ][a-zA-Z]",
+        re.sub("[\u2e80-\uffff]", " ", text),
+    )
 
 
 def _detect(data: bytes) -> str | None:
@@ -210,17 +262,42 @@ def _detect(data: bytes) -> str | None:
     except ImportError:
         return None
     # Numbers and repeated words would drown out the evidence.
-    words = [word for word in dict.fromkeys(re.findall(rb"[\x40-\x7e\x80-\xff]+", data[: 4 << 20])) if not word.isascii()]
+    words = [
+        word
+        for word in dict.fromkeys(re.findall(rb"[\x40-\x7e\x80-\xff]+", data[: 4 << 20]))
+        if not word.isascii()
+    ]
     if len(words) < _MIN_WORDS:
         return None
     sample = b" ".join(words[:5000])
     try:
-        found = chardet.detect_all(sample, ignore_threshold=True, include_encodings=[_WESTERN, *_OTHERS], compat_names=False)
+        found = chardet.detect_all(
+            sample,
+            ignore_threshold=True,
+            include_encodings=[_WESTERN, *_OTHERS],
+            compat_names=False,
+        )
     except TypeError:  # an older chardet, which another package has brought along
         return None
-    guesses = [(codecs.lookup(each["encoding"]).name, each["confidence"]) for each in found if each["encoding"]]
+    guesses = [
+        (codecs.lookup(each["encoding"]).name, each["confidence"])
+        for each in found
+        if each["encoding"]
+    ]
     if not guesses:
         return None
     best, confidence = guesses[0]
-    rival = next((score for encoding, score in guesses if _decode(sample, encoding) != _decode(sample, best)), 0)
-    return best if confidence > max(rival * _MIN_LEAD, dict(guesses).get(_WESTERN, 0) * _MIN_LEAD_OVER_WESTERN) else None
+    rival = next(
+        (
+            score
+            for encoding, score in guesses
+            if _decode(sample, encoding) != _decode(sample, best)
+        ),
+        0,
+    )
+    return (
+        best
+        if confidence
+        > max(rival * _MIN_LEAD, dict(guesses).get(_WESTERN, 0) * _MIN_LEAD_OVER_WESTERN)
+        else None
+    )

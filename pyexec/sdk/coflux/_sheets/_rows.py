@@ -32,7 +32,10 @@ def rows(
     with path.open("rb") as file:
         magic = file.read(4)
     if magic == _COMPOUND_FILE:
-        raise ValueError(f"{path.name} has the old format of Excel, or a password: save it as .xlsx without a password, or as .csv.")
+        raise ValueError(
+            f"{path.name} has the old format of Excel, or a password: save it as .xlsx without a"
+            " password, or as .csv."
+        )
     if magic == _ZIP:
         _require_openpyxl(path.name)
         from coflux._sheets import _workbook
@@ -49,7 +52,9 @@ def rows(
     return [*table.rows.values()]
 
 
-def _check_arguments(columns: Sequence[str], sheet: object, encoding: str | None, types: Mapping[str, object]) -> None:
+def _check_arguments(
+    columns: Sequence[str], sheet: object, encoding: str | None, types: Mapping[str, object]
+) -> None:
     if not columns or not all(isinstance(name, str) for name in columns):
         raise TypeError('rows() takes the names of the columns, as in rows("region", "amount")')
     if sheet is not None and not isinstance(sheet, str):
@@ -58,9 +63,13 @@ def _check_arguments(columns: Sequence[str], sheet: object, encoding: str | None
         codecs.lookup(encoding)
     for column, kind in types.items():
         if column not in columns:
-            raise TypeError(f"types= has {column!r}, which is not among the columns that rows() was given")
+            raise TypeError(
+                f"types= has {column!r}, which is not among the columns that rows() was given"
+            )
         if not callable(kind):
-            raise TypeError(f'types= takes types or functions, as in types={{"amount": Decimal}}, not {kind!r}')
+            raise TypeError(
+                f'types= takes types or functions, as in types={{"amount": Decimal}}, not {kind!r}'
+            )
 
 
 def _require_openpyxl(name: str) -> None:
@@ -69,6 +78,7 @@ def _require_openpyxl(name: str) -> None:
     except ImportError:
         # Names the package, not the extra: nodes bring their own coflux, which pip does not know.
         raise ImportError(
-            f"{name} is a workbook, and rows() reads these with the package openpyxl: add it to the project's requirements and "
-            "deploy again, or run 'pip install openpyxl' for the Python that runs the tasks"
+            f"{name} is a workbook, and rows() reads these with the package openpyxl: add it to the"
+            " project's requirements and deploy again, or run 'pip install openpyxl' for the"
+            " Python that runs the tasks"
         ) from None

@@ -1,4 +1,4 @@
-"""What the readers of CSV files and of workbooks share: the search for headings, and the result."""
+"""Shared by the CSV and workbook readers: the search for headings, and the result."""
 
 from __future__ import annotations
 
@@ -43,7 +43,9 @@ class Headings:
             found.setdefault(normalize(cell), []).append(position)
         for column, key in self._keys.items():
             if len(found[key]) > 1:
-                raise ValueError(f"{source} has several columns with the heading {column}: keep one of them.")
+                raise ValueError(
+                    f"{source} has several columns with the heading {column}: keep one of them."
+                )
         return {column: found[key][0] for column, key in self._keys.items()}
 
     def not_found(self, source: str) -> ValueError:
@@ -65,7 +67,9 @@ def quote(value: object) -> str:
 
 def listed(items: Sequence[object]) -> str:
     """Returns "1, 2 and 3", and counts the items after the fifth."""
-    names = [str(item) for item in items[:5]] + ([f"{len(items) - 5:,} more"] if len(items) > 5 else [])
+    names = [str(item) for item in items[:5]] + (
+        [f"{len(items) - 5:,} more"] if len(items) > 5 else []
+    )
     return " and ".join(filter(None, [", ".join(names[:-1]), names[-1]]))
 
 

@@ -1,4 +1,4 @@
-"""Makes a table of a workbook: chooses the sheet, and handles hidden rows and merged cells."""
+"""Reads a table from a workbook: chooses the sheet, and handles hidden rows and merged cells."""
 
 from __future__ import annotations
 
@@ -31,10 +31,13 @@ def read(path: Path, headings: Headings, sheet: str | None, hidden: bool | None)
         chosen, *others = _matching_sheets(path.name, book, headings, sheet, hidden)
         with _parsing(path.name):
             cells = book.cells(chosen)
-    table = Table(path.name if len(book.sheets) == 1 else f"{path.name} (sheet {quote(chosen.name)})")
+    table = Table(
+        path.name if len(book.sheets) == 1 else f"{path.name} (sheet {quote(chosen.name)})"
+    )
     if others:
         table.warnings.append(
-            f"Only the sheet {quote(chosen.name)} of {path.name} was read, not {listed([quote(other.name) for other in others])} with the same columns."
+            f"Only the sheet {quote(chosen.name)} of {path.name} was read, not"
+            f" {listed([quote(other.name) for other in others])} with the same columns."
         )
     _fill(table, cells, headings, hidden)
     return table
@@ -49,10 +52,15 @@ def _parsing(name: str) -> Iterator[None]:
     except MemoryError:
         raise
     except Exception as error:  # zipfile, zlib, expat and openpyxl have no common base class
-        raise ValueError(f"{name} is damaged or incomplete: open it in a spreadsheet program and save it again as .xlsx or .csv.") from error
+        raise ValueError(
+            f"{name} is damaged or incomplete: open it in a spreadsheet program and save it again"
+            " as .xlsx or .csv."
+        ) from error
 
 
-def _matching_sheets(name: str, book: Workbook, headings: Headings, wanted: str | None, hidden: bool | None) -> list[Sheet]:
+def _matching_sheets(
+    name: str, book: Workbook, headings: Headings, wanted: str | None, hidden: bool | None
+) -> list[Sheet]:
     """Returns the sheets that may be read and have the headings, or raises the reason for none."""
     uncalculated = []
 
@@ -65,9 +73,18 @@ def _matching_sheets(name: str, book: Workbook, headings: Headings, wanted: str 
 
     visible = [sheet for sheet in book.sheets if not sheet.hidden]
     if wanted is not None:
-        named = [sheet for sheet in book.sheets if sheet.name == wanted] or [sheet for sheet in book.sheets if normalize(sheet.name) == normalize(wanted)]
+        named = [sheet for sheet in book.sheets if sheet.name == wanted] or [
+            sheet for sheet in book.sheets if normalize(sheet.name) == normalize(wanted)
+        ]
         if not named:
-            raise ValueError(f"{name} has no sheet {quote(wanted)}" + (f", only {listed([quote(sheet.name) for sheet in visible])}." if visible else "."))
+            raise ValueError(
+                f"{name} has no sheet {quote(wanted)}"
+                + (
+                    f", only {listed([quote(sheet.name) for sheet in visible])}."
+                    if visible
+                    else "."
+                )
+            )
         if not matches(named[0]):
             raise headings.not_found(f"{name} (sheet {quote(named[0].name)})")
         return named[:1]
@@ -75,10 +92,16 @@ def _matching_sheets(name: str, book: Workbook, headings: Headings, wanted: str 
         return found
     error = headings.not_found(name)
     if uncalculated:
-        error = ValueError(f"{str(error)[:-1]}, and row {uncalculated[0]} has a formula without a stored result: {_RECALCULATE}.")
+        error = ValueError(
+            f"{str(error)[:-1]}, and row {uncalculated[0]} has a formula without a stored result:"
+            f" {_RECALCULATE}."
+        )
     found = [sheet for sheet in book.sheets if sheet.hidden and matches(sheet)]
     if found and not hidden:
-        error = ValueError(f"{name} has the columns {listed(headings.columns)} only on the hidden sheet {quote(found[0].name)}: unhide it if it is the right one.")
+        error = ValueError(
+            f"{name} has the columns {listed(headings.columns)} only on the hidden sheet"
+            f" {quote(found[0].name)}: unhide it if it is the right one."
+        )
     if not (found and hidden):
         raise error
     return found
@@ -104,7 +127,11 @@ class _Merges:
         """Returns the range that has the cell, unless the cell is its top left one."""
         index = bisect.bisect_right(self.current, column, key=lambda merge: merge.left)
         merge = self.current[index - 1] if index else None
-        return merge if merge and column <= merge.right and (row, column) != (merge.top, merge.left) else None
+        return (
+            merge
+            if merge and column <= merge.right and (row, column) != (merge.top, merge.left)
+            else None
+        )
 
 
 def _visible_cells(cells: Cells, merges: _Merges) -> Iterator[tuple[int, dict[int, Any]]]:
@@ -112,13 +139,26 @@ def _visible_cells(cells: Cells, merges: _Merges) -> Iterator[tuple[int, dict[in
     for number in sorted(cells.rows):
         merges.advance(number)
         row = cells.rows[number]
-        yield number, {column: value for column, value in row.items() if not merges.covering(number, column)} if merges.current else row
+        yield (
+            number,
+            (
+                {
+                    column: value
+                    for column, value in row.items()
+                    if not merges.covering(number, column)
+                }
+                if merges.current
+                else row
+            ),
+        )
 
 
 def _fill(table: Table, cells: Cells, headings: Headings, hidden: bool | None) -> None:
     merges = _Merges(cells.merges)
     rows = _visible_cells(cells, merges)
-    heading_row, heading_cells = next(((number, row) for number, row in rows if headings.match(row.values())), (0, {}))
+    heading_row, heading_cells = next(
+        ((number, row) for number, row in rows if headings.match(row.values())), (0, {})
+    )
     if not heading_row:
         raise headings.not_found(table.source)
     positions = headings.positions(table.source, heading_cells.items())
@@ -129,31 +169,59 @@ def _fill(table: Table, cells: Cells, headings: Headings, hidden: bool | None) -
     for number, row in rows:
         # A row needs a value of its own, or a record that is merged over two rows would count
         # twice.
-        is_empty = all(value is UNCALCULATED and position not in positions.values() for position, value in row.items())
+        is_empty = all(
+            value is UNCALCULATED and position not in positions.values()
+            for position, value in row.items()
+        )
         if is_empty or hidden is False and number in cells.hidden_rows:
             continue
         values = table.rows[number] = {}
         for column, position in positions.items():
             value = row.get(position)
-            if value is None and (merge := merges.covering(number, position)) and merge.top > heading_row:
+            if (
+                value is None
+                and (merge := merges.covering(number, position))
+                and merge.top > heading_row
+            ):
                 value = cells.rows.get(merge.top, {}).get(merge.left)
                 if merge.left < position and isinstance(value, str):
                     labels[column].append(number)
                 elif merge.top < number and type(value) in (int, float):
                     repeated[column].append(number)
             if value is UNCALCULATED:
-                raise ValueError(f"Row {number} of {table.source} has a formula without a stored result in the column {column}: {_RECALCULATE}.")
+                raise ValueError(
+                    f"Row {number} of {table.source} has a formula without a stored result in the"
+                    f" column {column}: {_RECALCULATE}."
+                )
             if isinstance(value, ErrorCell):
-                raise ValueError(f"Row {number} of {table.source} has the error {quote(value)} in the column {column}: correct or clear that cell.")
+                raise ValueError(
+                    f"Row {number} of {table.source} has the error {quote(value)} in the column"
+                    f" {column}: correct or clear that cell."
+                )
             values[column] = value
     for column in positions:
         # "Total" or a footnote that is merged across a column of amounts is not an amount.
-        if labels[column] and any(not isinstance(values[column], str | None) for values in table.rows.values()):
+        if labels[column] and any(
+            not isinstance(values[column], str | None) for values in table.rows.values()
+        ):
             for number in labels[column]:
                 table.rows[number][column] = None
         if repeated[column]:
-            table.warnings.append(f"The column {column} of {table.source} has merged cells, so the number above was repeated in {row_numbers(repeated[column])}.")
-        if zeros := [number for number in table.rows if (number, positions[column]) in cells.doubtful]:
-            table.warnings.append(f"The column {column} of {table.source} has formulas whose result 0 may not be calculated ({row_numbers(zeros)}): {_RECALCULATE}.")
-    if hidden is None and (unseen := [number for number in table.rows if number in cells.hidden_rows]):
-        table.warnings.append(f"Hidden or filtered rows of {table.source} were read too ({row_numbers(unseen)}): delete them if they should not count.")
+            table.warnings.append(
+                f"The column {column} of {table.source} has merged cells, so the number above was"
+                f" repeated in {row_numbers(repeated[column])}."
+            )
+        if zeros := [
+            number for number in table.rows if (number, positions[column]) in cells.doubtful
+        ]:
+            table.warnings.append(
+                f"The column {column} of {table.source} has formulas whose result 0 may not be"
+                f" calculated ({row_numbers(zeros)}): {_RECALCULATE}."
+            )
+    if hidden is None and (
+        unseen := [number for number in table.rows if number in cells.hidden_rows]
+    ):
+        table.warnings.append(
+            f"Hidden or filtered rows of {table.source} were read too ({row_numbers(unseen)}):"
+            " delete them if they should not count."
+        )

@@ -74,7 +74,10 @@ class Cells:
 class Workbook:
     def __init__(self, archive: zipfile.ZipFile) -> None:
         self._archive = archive
-        self._parts = {info.filename.replace("\\", "/").lstrip("/").lower(): info for info in archive.infolist()}
+        self._parts = {
+            info.filename.replace("\\", "/").lstrip("/").lower(): info
+            for info in archive.infolist()
+        }
         self._unpacked = 0
         self._epoch = CALENDAR_WINDOWS_1900
         self._recalculates = False
@@ -83,7 +86,10 @@ class Workbook:
         related = self._relationships(main)
         self._read_sheet_list(main, related)
         by_kind = dict(related.values())
-        strings, styles = by_kind.get("sharedStrings", "xl/sharedstrings.xml"), by_kind.get("styles", "xl/styles.xml")
+        strings, styles = (
+            by_kind.get("sharedStrings", "xl/sharedstrings.xml"),
+            by_kind.get("styles", "xl/styles.xml"),
+        )
         self._charge(strings, styles, *(sheet.part for sheet in self.sheets))
         self._strings = _SharedStrings(self._elements(strings, "si"))
         self._formats = self._number_formats(styles)
@@ -96,7 +102,10 @@ class Workbook:
         zeros, calculated = [], False
         for name, element in self._elements(sheet.part, "c", "mergeCell", opening="row"):
             if name == "row":
-                parser.row_counter, parser.col_counter = int(float(element.get("r", parser.row_counter + 1))), 0
+                parser.row_counter, parser.col_counter = (
+                    int(float(element.get("r", parser.row_counter + 1))),
+                    0,
+                )
                 if max_row is not None and parser.row_counter > max_row:
                     break
                 if element.get("hidden") in _TRUE:
@@ -126,7 +135,10 @@ class Workbook:
         if "content.xml" in self._parts and main not in self._parts:
             raise Unreadable("is an OpenDocument file: save it as .xlsx or .csv")
         if main not in self._parts or main.startswith(("word/", "ppt/")):
-            raise Unreadable("is a ZIP archive or a document, not a spreadsheet: send the table itself, as .xlsx or .csv")
+            raise Unreadable(
+                "is a ZIP archive or a document, not a spreadsheet: send the table itself, as .xlsx"
+                " or .csv"
+            )
         return main
 
     def _relationships(self, part: str) -> dict[str, tuple[str, str]]:
@@ -136,8 +148,13 @@ class Workbook:
         self._charge(listing)
         found = {}
         for _, element in self._elements(listing, "Relationship"):
-            target = posixpath.normpath(posixpath.join(directory, element.get("Target", "").replace("\\", "/")))
-            found[element.get("Id", "")] = element.get("Type", "").rpartition("/")[2], target.lstrip("/").lower()
+            target = posixpath.normpath(
+                posixpath.join(directory, element.get("Target", "").replace("\\", "/"))
+            )
+            found[element.get("Id", "")] = (
+                element.get("Type", "").rpartition("/")[2],
+                target.lstrip("/").lower(),
+            )
         return found
 
     def _read_sheet_list(self, main: str, related: dict[str, tuple[str, str]]) -> None:
@@ -151,12 +168,20 @@ class Workbook:
                 link = next((value for key, value in element.items() if key.endswith("}id")), "")
                 kind, part = related.get(link, ("", ""))
                 if kind != "chartsheet" and part in self._parts:
-                    self.sheets.append(Sheet(_unescape(element.get("name", "")), part, element.get("state") in ("hidden", "veryHidden")))
+                    self.sheets.append(
+                        Sheet(
+                            _unescape(element.get("name", "")),
+                            part,
+                            element.get("state") in ("hidden", "veryHidden"),
+                        )
+                    )
 
     def _number_formats(self, styles: str) -> tuple[set[int], set[int]]:
         """Returns the cell styles that show dates or times, and those that show durations."""
         codes, used, section = dict(BUILTIN_FORMATS), [], ""
-        for name, element in self._elements(styles, "numFmt", "xf", opening="numFmts cellXfs cellStyleXfs dxfs"):
+        for name, element in self._elements(
+            styles, "numFmt", "xf", opening="numFmts cellXfs cellStyleXfs dxfs"
+        ):
             if name == "numFmt" and section == "numFmts":
                 codes[int(element.attrib["numFmtId"])] = element.get("formatCode")
             elif name == "xf" and section == "cellXfs":
@@ -165,15 +190,18 @@ class Workbook:
                 section = name
         dates = {number for number, code in codes.items() if is_date_format(code)}
         durations = {number for number, code in codes.items() if is_timedelta_format(code)}
-        return {style for style, number in enumerate(used) if number in dates}, {style for style, number in enumerate(used) if number in durations}
+        return {style for style, number in enumerate(used) if number in dates}, {
+            style for style, number in enumerate(used) if number in durations
+        }
 
     def _charge(self, *parts: str) -> None:
         """Counts parts against the limit, before they are read."""
         self._unpacked += sum(self._parts[part].file_size for part in parts if part in self._parts)
         if self._unpacked > MAX_UNPACKED:
             raise Unreadable(
-                f"unpacks to {self._unpacked / 2**20:,.0f} MiB, and the limit is {MAX_UNPACKED >> 20} MiB: "
-                "remove the sheets and rows that are not needed, or save the table as .csv"
+                f"unpacks to {self._unpacked / 2**20:,.0f} MiB, and the limit is"
+                f" {MAX_UNPACKED >> 20} MiB: remove the sheets and rows that are not needed, or"
+                " save the table as .csv"
             )
 
     def _elements(self, part: str, *names: str, opening: str = "") -> Iterator[tuple[str, Element]]:
@@ -271,4 +299,9 @@ def _text(element: Element) -> str:
 
 def _unescape(text: str) -> str:
     """Replaces the _xHHHH_ escapes, which are UTF-16 code units (ECMA-376 part 1, 22.9.2.19)."""
-    return _ESCAPES.sub(lambda found: bytes.fromhex(found[0].replace("_x", "").replace("_", "")).decode("utf-16-be", "replace"), text)
+    return _ESCAPES.sub(
+        lambda found: bytes.fromhex(found[0].replace("_x", "").replace("_", "")).decode(
+            "utf-16-be", "replace"
+        ),
+        text,
+    )

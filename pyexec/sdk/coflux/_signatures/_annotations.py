@@ -9,7 +9,8 @@ from coflux._parameters import Parameters, unwrapped
 
 
 def aliases_of(fn: typing.Any, generic: type) -> dict[int, typing.Any]:
-    """Returns the annotations of the form generic[Model], also within unions, by parameter index.
+    """Returns the annotations of the form generic[Model], also within unions, by
+    parameter index.
     """
     fn = unwrapped(fn)
     annotations = _raw(fn)

@@ -13,12 +13,17 @@ from typing import Any
 
 # By their names in pydantic's Field and in annotated_types.
 _BOUNDS = {"ge": "minimum", "gt": "exclusiveMinimum", "le": "maximum", "lt": "exclusiveMaximum"}
-_LENGTHS = {"string": {"min_length": "minLength", "max_length": "maxLength"}, "array": {"min_length": "minItems", "max_length": "maxItems"}}
+_LENGTHS = {
+    "string": {"min_length": "minLength", "max_length": "maxLength"},
+    "array": {"min_length": "minItems", "max_length": "maxItems"},
+}
 
 
 def keywords(schema: dict[str, Any], metadata: Sequence[Any]) -> dict[str, Any]:
     """Returns the keywords that the metadata adds to a schema. Unknown metadata is ignored."""
-    types = [each.get("type") for each in schema.get("anyOf", [schema]) if each.get("type") != "null"]
+    types = [
+        each.get("type") for each in schema.get("anyOf", [schema]) if each.get("type") != "null"
+    ]
     kind = str(types[0]) if len(types) == 1 else ""
     decimal = kind == str(["number", "string"])
     names = _BOUNDS if decimal or kind in ("integer", "number") else _LENGTHS.get(kind, {})
@@ -32,7 +37,11 @@ def keywords(schema: dict[str, Any], metadata: Sequence[Any]) -> dict[str, Any]:
             found.update(_of_library(item, names))
     limits = {keyword: found.pop(keyword) for keyword in names.values() if keyword in found}
     if limits:
-        found["limits"] = {**schema.get("limits", {}), **limits, **({"numberInText": True} if decimal else {})}
+        found["limits"] = {
+            **schema.get("limits", {}),
+            **limits,
+            **({"numberInText": True} if decimal else {}),
+        }
     return found
 
 
@@ -58,5 +67,8 @@ def _of_library(item: Any, names: dict[str, str]) -> dict[str, Any]:
     if isinstance(getattr(item, "description", None), str):
         found["description"] = item.description
     if isinstance(getattr(item, "examples", None), list):
-        found["examples"] = [example if isinstance(example, str) else json.dumps(example, default=str).strip('"') for example in item.examples[:3]]
+        found["examples"] = [
+            example if isinstance(example, str) else json.dumps(example, default=str).strip('"')
+            for example in item.examples[:3]
+        ]
     return found

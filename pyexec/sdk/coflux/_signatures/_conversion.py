@@ -18,11 +18,21 @@ from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, DEFAULT, Parameter
 from coflux._signatures._annotations import _evaluated, _raw
 
 _CONTAINERS: dict[Any, Callable[[Any], Any]] = {
-    list: list, set: set, frozenset: frozenset, collections.abc.Sequence: list, collections.abc.Iterable: list,
-}  # fmt: skip
+    list: list,
+    set: set,
+    frozenset: frozenset,
+    collections.abc.Sequence: list,
+    collections.abc.Iterable: list,
+}
 
 
-def convert(function: str, fn: Any, arguments: Sequence[Any], exact: Sequence[bool] = (), only_files: bool = False) -> list[Any]:
+def convert(
+    function: str,
+    fn: Any,
+    arguments: Sequence[Any],
+    exact: Sequence[bool] = (),
+    only_files: bool = False,
+) -> list[Any]:
     """Converts the arguments to their annotated types. Exact ones came from Python and are kept.
 
     With only_files, only file parameters are converted: an asset becomes a File whatever its
@@ -48,10 +58,15 @@ def convert(function: str, fn: Any, arguments: Sequence[Any], exact: Sequence[bo
         try:
             converted[index] = _value(converted[index], annotation)
         except Exception as exc:
-            if "coflux._files" in sys.modules and sys.modules["coflux._files"].occurs_in(annotation):
+            if "coflux._files" in sys.modules and sys.modules["coflux._files"].occurs_in(
+                annotation
+            ):
                 raise TypeError(f"the file for '{name}' cannot be used: {exc}") from exc
             shown = annotation.__name__ if isinstance(annotation, type) else annotation
-            raise TypeError(f"{function}() was given {arguments[index]!r} for '{name}', which cannot become {shown}: {exc}") from exc
+            raise TypeError(
+                f"{function}() was given {arguments[index]!r} for '{name}', which cannot become"
+                f" {shown}: {exc}"
+            ) from exc
     return converted
 
 
@@ -67,17 +82,25 @@ def _value(value: Any, annotation: Any) -> Any:
         return _one_of(value, parts)
     if origin is tuple and isinstance(value, (list, tuple)):
         of = parts[:1] * len(value) if parts[1:] == (...,) else parts
-        return tuple(_value(item, kind) for item, kind in zip(value, of)) if len(of) == len(value) else tuple(value)
+        return (
+            tuple(_value(item, kind) for item, kind in zip(value, of))
+            if len(of) == len(value)
+            else tuple(value)
+        )
     if origin in _CONTAINERS and isinstance(value, list):
         return _CONTAINERS[origin](_value(item, parts[0]) for item in value)
     if origin in (dict, collections.abc.Mapping) and isinstance(value, dict):
         # JSON keys are strings.
-        keyed: Callable[[str], Any] = parts[0] if parts[0] in (int, float) else lambda key: _value(key, parts[0])
+        keyed: Callable[[str], Any] = (
+            parts[0] if parts[0] in (int, float) else lambda key: _value(key, parts[0])
+        )
         converted = {keyed(key): _value(item, parts[1]) for key, item in value.items()}
         if len(converted) < len(value):
             raise ValueError("several of its keys mean the same")
         return converted
-    return _instance(value, annotation) if isinstance(annotation, type) and origin is None else value
+    return (
+        _instance(value, annotation) if isinstance(annotation, type) and origin is None else value
+    )
 
 
 def _one_of(value: Any, kinds: Sequence[Any]) -> Any:
@@ -105,12 +128,16 @@ def _instance(value: Any, kind: type[Any]) -> Any:
         if _is(type(value), "coflux._assets", "Asset"):
             return sys.modules["coflux._files"].fetch(value)
         # A string must never select a file on the node.
-        raise ValueError("it is no file that was sent along. Give the file itself, or File(path) in Python")
+        raise ValueError(
+            "it is no file that was sent along. Give the file itself, or File(path) in Python"
+        )
     if hasattr(kind, "model_validate"):  # pydantic
         return kind.model_validate(value)
     if _is(kind, "enum", "Enum"):
         return kind[value] if isinstance(value, str) and value in kind.__members__ else kind(value)
-    if isinstance(value, dict) and (hasattr(kind, "__dataclass_fields__") or hasattr(kind, "_fields")):
+    if isinstance(value, dict) and (
+        hasattr(kind, "__dataclass_fields__") or hasattr(kind, "_fields")
+    ):
         hints = typing.get_type_hints(kind, include_extras=True)
         return kind(**{name: _value(item, hints.get(name)) for name, item in value.items()})
     if "coflux._files" in sys.modules and (files := sys.modules["coflux._files"].fields_of(kind)):
@@ -118,11 +145,17 @@ def _instance(value: Any, kind: type[Any]) -> Any:
         if isinstance(value, dict):  # a TypedDict
             return {name: _value(item, files.get(name)) for name, item in value.items()}
         if isinstance(value, (list, tuple)) and hasattr(kind, "_fields"):
-            return kind(*(_value(item, files.get(name)) for name, item in zip(kind._fields, value)), *value[len(kind._fields) :])
+            return kind(
+                *(_value(item, files.get(name)) for name, item in zip(kind._fields, value)),
+                *value[len(kind._fields) :],
+            )
     if isinstance(value, str):
         if kind in _of("datetime", "datetime", "date", "time"):
             return _wire.parse_temporal(value, kind)
-        if _is(kind, "pathlib", "PurePath") or kind in (*_of("decimal", "Decimal"), *_of("uuid", "UUID")):
+        if _is(kind, "pathlib", "PurePath") or kind in (
+            *_of("decimal", "Decimal"),
+            *_of("uuid", "UUID"),
+        ):
             return kind(value)
     if type(value) in (int, float):
         if kind is float or kind is int and value == int(value):  # JSON does not tell 4.0 from 4

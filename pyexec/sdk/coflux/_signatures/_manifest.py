@@ -29,7 +29,9 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
     if target.limits:
         described["limits"] = target.limits
     if target.shared:
-        described["concurrency"] = [_shared(name, bound, described["parameters"]) for name, bound in target.shared]
+        described["concurrency"] = [
+            _shared(name, bound, described["parameters"]) for name, bound in target.shared
+        ]
     if target.needs:
         described["needs"] = target.needs
     if target.reuse:
@@ -50,10 +52,18 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
     return described
 
 
-def _shared(name: str, bound: dict[str, object], parameters: list[dict[str, Any]]) -> dict[str, Any]:
+def _shared(
+    name: str, bound: dict[str, object], parameters: list[dict[str, Any]]
+) -> dict[str, Any]:
     indexes = {parameter["name"]: index for index, parameter in enumerate(parameters)}
     used = [indexes[parameter] for parameter in _limits.placeholders("", name)]
-    return {"name": name, **bound, "params": [{"index": index, "default": parameters[index]["default"] or ""} for index in used]}
+    return {
+        "name": name,
+        **bound,
+        "params": [
+            {"index": index, "default": parameters[index]["default"] or ""} for index in used
+        ],
+    }
 
 
 def _signature(fn: Any) -> inspect.Signature:
@@ -68,7 +78,10 @@ def _signature(fn: Any) -> inspect.Signature:
 def _parameters(fn: Any) -> list[dict[str, Any]]:
     described = [_parameter(parameter) for parameter in _signature(fn).parameters.values()]
     schemas = _schemas.schemas(fn)
-    return [{**each, "schema": schemas[each["name"]]} if each["name"] in schemas else each for each in described]
+    return [
+        {**each, "schema": schemas[each["name"]]} if each["name"] in schemas else each
+        for each in described
+    ]
 
 
 def _parameter(parameter: inspect.Parameter) -> dict[str, Any]:
@@ -80,7 +93,11 @@ def _parameter(parameter: inspect.Parameter) -> dict[str, Any]:
         except (TypeError, ValueError):
             optional = True  # not JSON, so it is not shown, but Python still applies it
     if parameter.annotation is not parameter.empty:
-        annotation = parameter.annotation if isinstance(parameter.annotation, str) else _annotation(parameter.annotation)
+        annotation = (
+            parameter.annotation
+            if isinstance(parameter.annotation, str)
+            else _annotation(parameter.annotation)
+        )
     if parameter.kind is parameter.VAR_POSITIONAL:
         default, annotation = "[]", f"list[{annotation}]" if annotation else "list"
     elif parameter.kind is parameter.VAR_KEYWORD:

@@ -42,13 +42,31 @@ _KINDS: dict[str, _Schema] = {
     "datetime.datetime": {
         "title": "a date and time like 2026-12-31T10:00",
         "type": "string",
-        "anyOf": [{"format": "date-time"}, {"format": "date"}, {"pattern": r"^\d{4}-\d\d-\d\d \d\d(:\d\d){0,2}(\.\d+)?([-+]\d\d:?\d\d|Z)?$"}],
+        "anyOf": [
+            {"format": "date-time"},
+            {"format": "date"},
+            {"pattern": r"^\d{4}-\d\d-\d\d \d\d(:\d\d){0,2}(\.\d+)?([-+]\d\d:?\d\d|Z)?$"},
+        ],
     },
     "datetime.timedelta": {"title": "a number of seconds", "type": "number"},
-    "decimal.Decimal": {"title": "a decimal number", "type": ["number", "string"], "pattern": _NUMBER},
-    "uuid.UUID": {"title": "a UUID", "type": "string", "pattern": r"^(urn:)?(uuid:)?\{?(-*[0-9a-fA-F]){32}-*\}?$"},
-    "coflux._files.File": {"title": "a file", "type": "object", "properties": {"asset": {"type": "string"}}, "required": ["asset"], "additionalProperties": False},
-}  # fmt: skip
+    "decimal.Decimal": {
+        "title": "a decimal number",
+        "type": ["number", "string"],
+        "pattern": _NUMBER,
+    },
+    "uuid.UUID": {
+        "title": "a UUID",
+        "type": "string",
+        "pattern": r"^(urn:)?(uuid:)?\{?(-*[0-9a-fA-F]){32}-*\}?$",
+    },
+    "coflux._files.File": {
+        "title": "a file",
+        "type": "object",
+        "properties": {"asset": {"type": "string"}},
+        "required": ["asset"],
+        "additionalProperties": False,
+    },
+}
 
 # JSON object keys are strings.
 _KEYS: dict[Any, _Schema] = {
@@ -110,11 +128,15 @@ def _schema(annotation: Any) -> _Schema:
 
 
 def _annotated(schema: _Schema, metadata: tuple[Any, ...]) -> _Schema:
-    """Applies Annotated metadata of a parameter. Models and dataclasses validate their own fields.
+    """Applies Annotated metadata of a parameter.
+
+    Models and dataclasses validate their own fields.
     """
     if _in_progress or not schema or [*schema] == ["properties"]:
         return schema
-    if "coflux._files" in sys.modules and (endings := sys.modules["coflux._files"].suffixes(metadata)):
+    if "coflux._files" in sys.modules and (
+        endings := sys.modules["coflux._files"].suffixes(metadata)
+    ):
         schema = _with_suffixes(schema, endings)
     return {**schema, **_constraints.keywords(schema, metadata)}
 
@@ -123,8 +145,16 @@ def _with_suffixes(schema: _Schema, endings: list[str]) -> _Schema:
     """Applies the suffixes to each file in a union, list, tuple or dict."""
     if schema.get("title") == "a file":
         return {**schema, "endings": endings}
-    one: _Schema = {key: _with_suffixes(schema[key], endings) for key in ("items", "additionalProperties") if schema.get(key)}
-    several: _Schema = {key: [_with_suffixes(each, endings) for each in schema[key]] for key in ("anyOf", "prefixItems") if key in schema}
+    one: _Schema = {
+        key: _with_suffixes(schema[key], endings)
+        for key in ("items", "additionalProperties")
+        if schema.get(key)
+    }
+    several: _Schema = {
+        key: [_with_suffixes(each, endings) for each in schema[key]]
+        for key in ("anyOf", "prefixItems")
+        if key in schema
+    }
     return {**schema, **one, **several}
 
 
@@ -133,7 +163,11 @@ def _any_of(schemas: list[_Schema]) -> _Schema:
         return {}
     flat: list[_Schema] = []
     for schema in schemas:
-        flat += [each for each in (schema["anyOf"] if [*schema] == ["anyOf"] else [schema]) if each not in flat]
+        flat += [
+            each
+            for each in (schema["anyOf"] if [*schema] == ["anyOf"] else [schema])
+            if each not in flat
+        ]
     return {"anyOf": flat}
 
 
@@ -142,7 +176,12 @@ def _tuple(parts: tuple[Any, ...]) -> _Schema:
         return {"type": "array", "items": _schema(parts[0])}
     if not parts or not all(isinstance(part, type) or typing.get_origin(part) for part in parts):
         return {"type": "array"}  # tuple[()], or type variables
-    return {"type": "array", "prefixItems": [_schema(part) for part in parts], "minItems": len(parts), "maxItems": len(parts)}
+    return {
+        "type": "array",
+        "prefixItems": [_schema(part) for part in parts],
+        "minItems": len(parts),
+        "maxItems": len(parts),
+    }
 
 
 def _class(kind: type[Any]) -> _Schema:
@@ -173,7 +212,16 @@ def _record(kind: type[Any]) -> _Schema:
         _in_progress.pop()
     named = {"type": "object", "properties": found}
     names = getattr(kind, "_fields", None)
-    return named if names is None else {"anyOf": [named, {"type": "array", "prefixItems": [found.get(name, {}) for name in names]}]}
+    return (
+        named
+        if names is None
+        else {
+            "anyOf": [
+                named,
+                {"type": "array", "prefixItems": [found.get(name, {}) for name in names]},
+            ]
+        }
+    )
 
 
 def _model(kind: Any) -> _Schema:
@@ -192,7 +240,11 @@ def _model(kind: Any) -> _Schema:
                 if each == _KINDS["decimal.Decimal"]:
                     each = {"title": each["title"]}
                 if [*each] in (["title"], ["properties"]):
-                    found |= {key: each for key in (name, field.alias, field.validation_alias) if isinstance(key, str)}
+                    found |= {
+                        key: each
+                        for key in (name, field.alias, field.validation_alias)
+                        if isinstance(key, str)
+                    }
     finally:
         _in_progress.pop()
     return {"properties": found} if found else {}
@@ -227,7 +279,12 @@ def _enum(kind: type[enum.Enum]) -> _Schema:
     """Accepts members by name or by value."""
     if issubclass(kind, enum.Flag) or kind._missing_.__func__ is not enum.Enum._missing_.__func__:  # type: ignore[attr-defined]
         return {}  # other values may become members too
-    accepted: list[Any] = [member.value for member in kind if type(member.value) in (bool, int, float, str)]
+    accepted: list[Any] = [
+        member.value for member in kind if type(member.value) in (bool, int, float, str)
+    ]
     # For display: each member once.
     choices = [member.value if type(member.value) is str else member.name for member in kind]
-    return {"enum": accepted + [name for name in kind.__members__ if name not in accepted], "choices": choices}
+    return {
+        "enum": accepted + [name for name in kind.__members__ if name not in accepted],
+        "choices": choices,
+    }

@@ -45,7 +45,19 @@ MAX_BANDS, BAND_ROWS = 4, 25_000
 # once it has this many blobs or bytes, or it could time out and never get past a backlog.
 MAX_BLOBS, MAX_BYTES = 1_000, 100_000_000
 _BLOB_SIZE = 2_000
-_INLINE = (type(None), int, float, str, list, dict, decimal.Decimal, uuid.UUID, datetime.date, datetime.time, datetime.timedelta)
+_INLINE = (
+    type(None),
+    int,
+    float,
+    str,
+    list,
+    dict,
+    decimal.Decimal,
+    uuid.UUID,
+    datetime.date,
+    datetime.time,
+    datetime.timedelta,
+)
 
 # SQLite before 3.32 allows 999 parameters in a statement, and Oracle 1,000 items in a list.
 _MAX_PARAMETERS = 500
@@ -98,7 +110,9 @@ def new_rows(
     expect: as for `new_files`.
     """
     if not callable(connect) or hasattr(connect, "cursor"):
-        raise TypeError("new_rows() takes a function that connects, such as lambda: sqlite3.connect(path)")
+        raise TypeError(
+            "new_rows() takes a function that connects, such as lambda: sqlite3.connect(path)"
+        )
     query = source.strip().rstrip(";").rstrip() if isinstance(source, str) else ""
     if not re.fullmatch(_TABLE, query) and not re.search(r"\bselect\b", query, re.IGNORECASE):
         raise ValueError(f"source is the name of a table or a SELECT statement, not {source!r}")
@@ -107,14 +121,30 @@ def new_rows(
             raise ValueError(f"order_by and key take plain column names, not {column!r}")
     if not isinstance(max_per_poll, int) or not 1 <= max_per_poll <= 50_000:
         raise ValueError(f"max_per_poll is a number from 1 to 50,000, not {max_per_poll!r}")
-    spec = _Spec(query, order_by, names(key), milliseconds("lookback", lookback) / 1000, max_per_poll, existing)
+    spec = _Spec(
+        query,
+        order_by,
+        names(key),
+        milliseconds("lookback", lookback) / 1000,
+        max_per_poll,
+        existing,
+    )
 
     def poll(state: dict[str, Any]) -> list[Any]:
         with closing(connect()) as connection, closing(connection.cursor()) as cursor:
             return _poll(spec, _Table(cursor, spec), state)
 
     poll.__name__ = f"new_rows({spec.table})"
-    return trigger(poll, every=every, timeout=timeout, batch=batch, requires=requires, secrets=secrets, name=name, expect=expect)
+    return trigger(
+        poll,
+        every=every,
+        timeout=timeout,
+        batch=batch,
+        requires=requires,
+        secrets=secrets,
+        name=name,
+        expect=expect,
+    )
 
 
 class _Spec(NamedTuple):
@@ -131,7 +161,11 @@ class _Spec(NamedTuple):
         if re.fullmatch(_TABLE, self.source):
             return self.source
         # Comments and strings are no SQL, and the FROM in extract(year from day) names no table.
-        text = re.sub(r"(?is)--[^\n]*|/\*.*?\*/|'[^']*'|\b(extract|substring|trim)\s*\([^()]*\)", " ", self.source)
+        text = re.sub(
+            r"(?is)--[^\n]*|/\*.*?\*/|'[^']*'|\b(extract|substring|trim)\s*\([^()]*\)",
+            " ",
+            self.source,
+        )
         found = re.search(rf"\bfrom\s+({_TABLE})", text, re.IGNORECASE)
         return found[1] if found else "query"
 
@@ -195,7 +229,9 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
         entries[digest] = _Entry(content, now)
         top = window[digest][0] if top is None else max(top, window[digest][0])
         row_size = sum(len(cell if isinstance(cell, bytes) else str(cell)) for cell in row.values())
-        blobs += (row_size > _BLOB_SIZE) + sum(not isinstance(cell, _INLINE) for cell in row.values())
+        blobs += (row_size > _BLOB_SIZE) + sum(
+            not isinstance(cell, _INLINE) for cell in row.values()
+        )
         size += row_size
         if not skip and (blobs >= MAX_BLOBS or size >= MAX_BYTES):
             break
@@ -211,10 +247,14 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
         bands[-1][2] += count
 
     if state.get("source", spec.source) != spec.source:
-        log_warning("the query has changed: recent rows that match only now get runs, and older ones do not")
+        log_warning(
+            "the query has changed: recent rows that match only now get runs, and older ones do not"
+        )
     packed = b"".join(_PACKED.pack(digest, *entry) for digest, entry in entries.items())
     state.clear()
-    state.update(reads=_describe(spec), source=spec.source, floor=floor, top=top, window=packed, bands=bands)
+    state.update(
+        reads=_describe(spec), source=spec.source, floor=floor, top=top, window=packed, bands=bands
+    )
     return found
 
 
@@ -226,10 +266,13 @@ def _check_state(spec: _Spec, state: dict[str, Any]) -> None:
     """Refuses a state whose position means nothing in this table."""
     if not state or state.get("reads") == _describe(spec) or list(state) == ["last"]:
         return
-    before = f"was reading {state['reads']}" if "reads" in state else "has the state of another function"
+    before = (
+        f"was reading {state['reads']}" if "reads" in state else "has the state of another function"
+    )
     raise ValueError(
-        f"this trigger {before}, and cannot continue with {_describe(spec)}. Undo the change, or start over with "
-        f"'coflux triggers forget', after which the existing rows get {'runs' if spec.existing else 'no runs'}"
+        f"this trigger {before}, and cannot continue with {_describe(spec)}. Undo the change, or"
+        " start over with 'coflux triggers forget', after which the existing rows get"
+        f" {'runs' if spec.existing else 'no runs'}"
     )
 
 
@@ -241,25 +284,30 @@ def _by_digest(spec: _Spec, keys: list[tuple[Any, ...]]) -> dict[bytes, tuple[An
         is_timestamp = isinstance(value, str) and re.match(r"\d{4}-\d\d-\d\d", value)
         if not is_timestamp and not isinstance(value, (int, float, decimal.Decimal, datetime.date)):
             raise TypeError(
-                f"order_by needs a number or a timestamp that grows with each insert, and {spec.order_by} is {value!r}. "
+                "order_by needs a number or a timestamp that grows with each insert, and"
+                f" {spec.order_by} is {value!r}. "
                 f'Write, for example, order_by="created_at", key="{spec.order_by}"'
             )
         if digest in window:
             raise ValueError(
-                f"several rows of {spec.table} have {', '.join(spec.columns)} = {', '.join(map(str, key))}. "
-                'Name columns that tell them apart, such as key="id"'
+                f"several rows of {spec.table} have {', '.join(spec.columns)} ="
+                f" {', '.join(map(str, key))}. Name columns that tell them apart, such as"
+                ' key="id"'
             )
         window[digest] = key
     for value, count in Counter(key[0] for key in keys).most_common(1):
         if count > MAX_WINDOW:
             raise ValueError(
-                f"more than {MAX_WINDOW:,} rows of {spec.table} have {spec.order_by} = {value}, which is too many to track. "
-                "Order by another column, or leave them out with a WHERE clause"
+                f"more than {MAX_WINDOW:,} rows of {spec.table} have {spec.order_by} = {value},"
+                " which is too many to track. Order by another column, or leave them out with a"
+                " WHERE clause"
             )
     return window
 
 
-def _note_missing(entries: dict[bytes, _Entry], window: Mapping[bytes, object], now: int, expired: float) -> None:
+def _note_missing(
+    entries: dict[bytes, _Entry], window: Mapping[bytes, object], now: int, expired: float
+) -> None:
     """Marks the entries whose rows are gone, and drops them after the lookback."""
     missing = [digest for digest in entries if digest not in window]
     for index, digest in enumerate(missing):
@@ -270,8 +318,12 @@ def _note_missing(entries: dict[bytes, _Entry], window: Mapping[bytes, object], 
             entries[digest] = _Entry(entry.content, now, missing=True)
 
 
-def _retire(entries: dict[bytes, _Entry], window: dict[bytes, tuple[Any, ...]], expired: float) -> list[tuple[Any, int]]:
-    """Drops the lowest entries that need no more tracking. Returns their values, with row counts.
+def _retire(
+    entries: dict[bytes, _Entry], window: dict[bytes, tuple[Any, ...]], expired: float
+) -> list[tuple[Any, int]]:
+    """Drops the lowest entries that need no more tracking.
+
+    Returns their values, with row counts.
     """
     digests, values = list(window), [key[0] for key in window.values()]
     tracked = sum(not entry.missing for entry in entries.values())
@@ -296,12 +348,19 @@ def _recount(spec: _Spec, table: _Table, bands: list[list[Any]]) -> list[Skipped
         low, high, before = band
         band[2] = table.count(low, high)
         if (late := band[2] - before) > 0:
-            where = f"{spec.order_by} <= {high}" if low is None else f"{low} < {spec.order_by} <= {high}"
-            reports.append(Skipped(
-                f"{late} {'row' if late == 1 else 'rows'} of {spec.table} with {where} appeared after the trigger had moved past "
-                "that range, and got no run. Start the workflow for them by hand. If their transaction was slow, raise lookback=. "
-                "If the ids have restarted, run 'coflux triggers forget'"
-            ))  # fmt: skip
+            where = (
+                f"{spec.order_by} <= {high}"
+                if low is None
+                else f"{low} < {spec.order_by} <= {high}"
+            )
+            reports.append(
+                Skipped(
+                    f"{late} {'row' if late == 1 else 'rows'} of {spec.table} with {where} appeared"
+                    " after the trigger had moved past that range, and got no run. Start the"
+                    " workflow for them by hand. If their transaction was slow, raise lookback=."
+                    " If the ids have restarted, run 'coflux triggers forget'"
+                )
+            )
     return reports
 
 
@@ -311,7 +370,9 @@ def _digest(values: Iterable[Any]) -> bytes:
     for value in values:
         if isinstance(value, datetime.datetime) and value.tzinfo:
             value = value.timestamp()
-        texts.append(bytes(value).hex() if isinstance(value, (bytes, bytearray, memoryview)) else str(value))
+        texts.append(
+            bytes(value).hex() if isinstance(value, (bytes, bytearray, memoryview)) else str(value)
+        )
     return hashlib.sha256(ascii(texts).encode()).digest()[:8]
 
 
@@ -322,16 +383,26 @@ class _Table:
         self._cursor, self._spec = cursor, spec
         self._driver, self._paramstyle = _driver(cursor)
         # The line break ends a comment in the last line of the query.
-        self._from = f"FROM {spec.source} q" if spec.source == spec.table else f"FROM ({spec.source}\n) q"
+        self._from = (
+            f"FROM {spec.source} q" if spec.source == spec.table else f"FROM ({spec.source}\n) q"
+        )
         self._order_by = f"q.{spec.order_by}"
-        self._key = ", ".join(f"q.{column} AS coflux_key_{index}" for index, column in enumerate(spec.columns))
+        self._key = ", ".join(
+            f"q.{column} AS coflux_key_{index}" for index, column in enumerate(spec.columns)
+        )
 
     def keys(self, above: Any, limit: int, descending: bool = False) -> list[tuple[Any, ...]]:
         """Returns the keys of the first rows above a value, in order."""
         self._scanned = above, limit, descending
         where, values = self._range(above, None)
-        order = ", ".join(f"q.{column}{' DESC' if descending else ''}" for column in self._spec.columns)
-        first = f"OFFSET 0 ROWS FETCH NEXT {limit} ROWS ONLY" if self._driver in _FETCH_DRIVERS else f"LIMIT {limit}"
+        order = ", ".join(
+            f"q.{column}{' DESC' if descending else ''}" for column in self._spec.columns
+        )
+        first = (
+            f"OFFSET 0 ROWS FETCH NEXT {limit} ROWS ONLY"
+            if self._driver in _FETCH_DRIVERS
+            else f"LIMIT {limit}"
+        )
         return self._select(self._key, f"{where} ORDER BY {order} {first}", values)
 
     def count(self, above: Any, up_to: Any) -> int:
@@ -344,14 +415,22 @@ class _Table:
             chunk = digests[start : start + _MAX_PARAMETERS]
             values = list(dict.fromkeys(keys[digest][0] for digest in chunk))
             placeholders = ", ".join("\0" * len(values))
-            rows = self._select(f"{self._key}, q.*", f"{self._order_by} IN ({placeholders})", values)
+            rows = self._select(
+                f"{self._key}, q.*", f"{self._order_by} IN ({placeholders})", values
+            )
             columns = [column[0] for column in self._cursor.description][width:]
             if len(set(columns)) < len(columns):
-                raise ValueError(f"the query has several columns with the same name: {', '.join(columns)}. Rename them with AS")
+                raise ValueError(
+                    f"the query has several columns with the same name: {', '.join(columns)}."
+                    " Rename them with AS"
+                )
             found = {_digest(row[:width]): row[width:] for row in rows}
             for digest in chunk:
                 if digest in found:
-                    cells = (bytes(cell) if isinstance(cell, memoryview) else cell for cell in found[digest])
+                    cells = (
+                        bytes(cell) if isinstance(cell, memoryview) else cell
+                        for cell in found[digest]
+                    )
                     yield digest, dict(zip(columns, cells))
                 else:
                     lost.append(digest)
@@ -364,8 +443,9 @@ class _Table:
         for digest in lost:
             if digest in again:
                 raise ValueError(
-                    f"the row with {self._spec.order_by} = {again[digest][0]!r} cannot be selected by that value, "
-                    "probably because the driver rounds or reformats it. Order by another column"
+                    f"the row with {self._spec.order_by} = {again[digest][0]!r} cannot be selected"
+                    " by that value, probably because the driver rounds or reformats it. Order by"
+                    " another column"
                 )
 
     def check_id_reuse(self) -> None:
@@ -373,30 +453,47 @@ class _Table:
         spec = self._spec
         if self._driver != "sqlite3" or spec.key:
             return
-        table, column = (name.rpartition(".")[2].strip('"`[]').lower() for name in (spec.table, spec.order_by))
-        definitions = self._run("SELECT sql FROM sqlite_master WHERE type = 'table' AND lower(name) = ?", [table])
+        table, column = (
+            name.rpartition(".")[2].strip('"`[]').lower() for name in (spec.table, spec.order_by)
+        )
+        definitions = self._run(
+            "SELECT sql FROM sqlite_master WHERE type = 'table' AND lower(name) = ?", [table]
+        )
         if not definitions or "autoincrement" in definitions[0][0].lower():
             return
-        primary = self._run("SELECT lower(name), lower(type) FROM pragma_table_info(?) WHERE pk", [table])
+        primary = self._run(
+            "SELECT lower(name), lower(type) FROM pragma_table_info(?) WHERE pk", [table]
+        )
         if column in ("rowid", "oid", "_rowid_") or primary == [(column, "integer")]:
             raise ValueError(
-                f"{spec.table} has no AUTOINCREMENT, so SQLite gives the {column} of a deleted last row to the next row. "
-                'Name a column that tells the two apart and never changes, such as key="created_at". '
+                f"{spec.table} has no AUTOINCREMENT, so SQLite gives the {column} of a deleted last"
+                " row to the next row. "
+                "Name a column that tells the two apart and never changes, such as"
+                ' key="created_at". '
                 f'If rows are never deleted, write key="{spec.order_by}"'
             )
 
     def _range(self, above: Any, up_to: Any) -> tuple[str, list[Any]]:
-        bounds = {operator: value for operator, value in ((">", above), ("<=", up_to)) if value is not None}
+        bounds = {
+            operator: value
+            for operator, value in ((">", above), ("<=", up_to))
+            if value is not None
+        }
         conditions = " AND ".join(f"{self._order_by} {operator} \0" for operator in bounds)
         return conditions or f"{self._order_by} IS NOT NULL", list(bounds.values())
 
     def _select(self, columns: str, where: str, values: Sequence[Any]) -> list[tuple[Any, ...]]:
         """Runs a query in whose condition a NUL character stands for each value."""
-        sql, placeholder = f"SELECT {columns} {self._from} WHERE {where}", _PLACEHOLDERS[self._paramstyle]
+        sql, placeholder = (
+            f"SELECT {columns} {self._from} WHERE {where}",
+            _PLACEHOLDERS[self._paramstyle],
+        )
         if values and placeholder == "%s":
             sql = sql.replace("%", "%%")
         first, *parts = sql.split("\0")
-        sql = first + "".join(placeholder.format(number) + part for number, part in enumerate(parts, 1))
+        sql = first + "".join(
+            placeholder.format(number) + part for number, part in enumerate(parts, 1)
+        )
         named = {f"p{number}": value for number, value in enumerate(values, 1)}
         return self._run(sql, named if self._paramstyle == "named" else tuple(values))
 
@@ -405,7 +502,10 @@ class _Table:
             self._cursor.execute(sql, parameters)
         else:
             self._cursor.execute(sql)
-        return [tuple(row.values() if isinstance(row, Mapping) else row) for row in self._cursor.fetchall()]
+        return [
+            tuple(row.values() if isinstance(row, Mapping) else row)
+            for row in self._cursor.fetchall()
+        ]
 
 
 def _driver(cursor: object) -> tuple[str, str]:
@@ -417,4 +517,7 @@ def _driver(cursor: object) -> tuple[str, str]:
             if paramstyle in _PLACEHOLDERS:
                 return module.partition(".")[0], paramstyle
             module = module.rpartition(".")[0]
-    raise TypeError(f"connect has to return a DB-API connection, but the module of {type(cursor)} has no paramstyle")
+    raise TypeError(
+        f"connect has to return a DB-API connection, but the module of {type(cursor)} has no"
+        " paramstyle"
+    )

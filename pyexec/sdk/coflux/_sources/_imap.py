@@ -57,8 +57,9 @@ def poll(account: Account, state: dict[str, Any]) -> list[Any]:
     """Returns the new mails. It changes the state only if it succeeds."""
     if state and "mailbox" not in state and list(state) != ["uid"]:
         raise ValueError(
-            "this trigger has the state of another function. Undo the change, or start over with 'coflux triggers forget', "
-            f"after which the existing mails get {'runs' if account.existing else 'no runs'}"
+            "this trigger has the state of another function. Undo the change, or start over with"
+            " 'coflux triggers forget', after which the existing mails get"
+            f" {'runs' if account.existing else 'no runs'}"
         )
     deadline = time.monotonic() + account.timeout / 3  # storing the files takes time, too
     with _connect(account) as connection:
@@ -66,11 +67,14 @@ def poll(account: Account, state: dict[str, Any]) -> list[Any]:
         progress = _Progress(account, folder, state)
         found = _read(account, folder, progress, deadline)
     if progress.too_old:
-        found.append(Skipped(
-            f"the mails in {account.folder} have new UIDs, and {progress.too_old} of them, dated {_utc(progress.cutoff):%Y-%m-%d %H:%M} UTC "
-            "or earlier, are too old for the trigger to know whether they had a run. They got none now. If one needs a run, "
-            "forward it to this mailbox"
-        ))  # fmt: skip
+        found.append(
+            Skipped(
+                f"the mails in {account.folder} have new UIDs, and {progress.too_old} of them,"
+                f" dated {_utc(progress.cutoff):%Y-%m-%d %H:%M} UTC or earlier, are too old for the"
+                " trigger to know whether they had a run. They got none now. If one needs a run,"
+                " forward it to this mailbox"
+            )
+        )
     state.clear()
     state.update(progress.saved())
     return found
@@ -100,7 +104,9 @@ def _read(account: Account, folder: _Folder, progress: _Progress, deadline: floa
                 log_warning("{problem}. The next poll tries again", problem=problem)
                 break
             if uid > progress.skip_to:
-                found.append(Skipped(f"{problem}. To try again, move it out of the folder and back"))
+                found.append(
+                    Skipped(f"{problem}. To try again, move it out of the folder and back")
+                )
             progress.uid, progress.failed = uid, {}
             break
         progress.uid, progress.failed = uid, {}
@@ -113,7 +119,9 @@ def _read(account: Account, folder: _Folder, progress: _Progress, deadline: floa
     return found
 
 
-def _read_one(account: Account, folder: _Folder, progress: _Progress, uid: int, summary: _Summary) -> Mail | Skipped | None:
+def _read_one(
+    account: Account, folder: _Folder, progress: _Progress, uid: int, summary: _Summary
+) -> Mail | Skipped | None:
     """Returns what the mail's run gets, or None if it needs no run."""
     headers = _mime.raw_headers(summary.headers)
     fits = summary.size <= account.max_size
@@ -137,8 +145,8 @@ def _read_one(account: Account, folder: _Folder, progress: _Progress, uid: int, 
         result = None
     elif not fits:
         result = Skipped(
-            f"{_describe(account, uid, summary)} has {summary.size:,} bytes, and max_size is {account.max_size:,}. "
-            "Raise max_size=, then move the mail out of the folder and back"
+            f"{_describe(account, uid, summary)} has {summary.size:,} bytes, and max_size is"
+            f" {account.max_size:,}. Raise max_size=, then move the mail out of the folder and back"
         )
     else:
         raw = folder.download(uid) if raw is None else raw
@@ -147,7 +155,10 @@ def _read_one(account: Account, folder: _Folder, progress: _Progress, uid: int, 
         except OSError as exc:  # a full disk is no fault of the mail
             raise RuntimeError(f"the attachments cannot be written: {exc}") from exc
         except Exception as exc:  # the email package raises many types for malformed input
-            result = Skipped(f"{_describe(account, uid, summary)} cannot be read: {exc}. Open it in a mail client")
+            result = Skipped(
+                f"{_describe(account, uid, summary)} cannot be read: {exc}. Open it in a mail"
+                " client"
+            )
     progress.current.append((fingerprint, moment))
     return result
 
@@ -156,7 +167,10 @@ def _describe(account: Account, uid: int, summary: _Summary | None) -> str:
     where = f"UID {uid} in {account.folder}"
     if summary is None:
         return f"the mail with {where}"
-    return f"the mail {_mime.describe(summary.headers)} (received {summary.received:%Y-%m-%d %H:%M %z}, {where})"
+    return (
+        f"the mail {_mime.describe(summary.headers)} (received"
+        f" {summary.received:%Y-%m-%d %H:%M %z}, {where})"
+    )
 
 
 def _utc(seconds: int | None) -> datetime.datetime:
@@ -187,7 +201,10 @@ class _Progress:
         elif "mailbox" not in state:  # a hand-written trigger that kept the last UID
             self.uid, self.skip_to = 0, min(self.uid, folder.last_uid())
         elif state["mailbox"] != self.mailbox:
-            log_warning("the folder or its UIDVALIDITY has changed: it is read again, and only unknown mails get runs")
+            log_warning(
+                "the folder or its UIDVALIDITY has changed: it is read again, and only unknown"
+                " mails get runs"
+            )
             other_folder = state["mailbox"][:2] != self.mailbox[:2]
             if self.uid < self.skip_to or other_folder and not account.existing:
                 self._forget(self.started)
@@ -198,7 +215,8 @@ class _Progress:
             self.earlier.setdefault(fingerprint, []).append(moment)
 
     def claim(self, fingerprint: bytes) -> bool:
-        """Reports whether the mail was seen under an earlier UID, once for each time that it was.
+        """Reports whether the mail was seen under an earlier UID, once for each time
+        that it was.
         """
         if not self.earlier.get(fingerprint):
             return False
@@ -209,7 +227,11 @@ class _Progress:
         self.forgotten = moment if self.forgotten is None else max(self.forgotten, moment)
 
     def saved(self) -> dict[str, Any]:
-        earlier = [(fingerprint, moment) for fingerprint, moments in self.earlier.items() for moment in moments]
+        earlier = [
+            (fingerprint, moment)
+            for fingerprint, moments in self.earlier.items()
+            for moment in moments
+        ]
         for entries in (earlier, self.current):
             if len(entries) > MAX_REMEMBERED:
                 entries.sort(key=lambda entry: entry[1])
@@ -217,7 +239,10 @@ class _Progress:
                 del entries[:-MAX_REMEMBERED]
                 if entries is earlier:
                     self.cutoff = self.forgotten
-        state = {name: getattr(self, name) for name in ("mailbox", "started", "uid", "skip_to", "failed", "forgotten", "cutoff")}
+        state = {
+            name: getattr(self, name)
+            for name in ("mailbox", "started", "uid", "skip_to", "failed", "forgotten", "cutoff")
+        }
         for name, entries in (("earlier", earlier), ("current", self.current)):
             state[name] = b"".join(_PACKED.pack(*entry) for entry in entries)
         return state
@@ -226,9 +251,17 @@ class _Progress:
 @contextlib.contextmanager
 def _connect(account: Account) -> Iterator[imaplib.IMAP4]:
     """Opens a verified connection and logs in."""
-    secret = account.oauth_token() if account.oauth_token else os.environ.get(account.password_secret or "")
+    secret = (
+        account.oauth_token()
+        if account.oauth_token
+        else os.environ.get(account.password_secret or "")
+    )
     if not secret:
-        raise ValueError("oauth_token returned no token" if account.oauth_token else f"the secret {account.password_secret} is not set")
+        raise ValueError(
+            "oauth_token returned no token"
+            if account.oauth_token
+            else f"the secret {account.password_secret} is not set"
+        )
     try:
         context = ssl.create_default_context(cafile=account.ca_file)
     except OSError as exc:
@@ -240,16 +273,21 @@ def _connect(account: Account) -> Iterator[imaplib.IMAP4]:
             if account.starttls:
                 connection = imaplib.IMAP4(account.host, account.port, timeout=timeout)
             else:
-                connection = imaplib.IMAP4_SSL(account.host, account.port, ssl_context=context, timeout=timeout)
+                connection = imaplib.IMAP4_SSL(
+                    account.host, account.port, ssl_context=context, timeout=timeout
+                )
             stack.callback(_close, connection)
             if account.starttls:
                 connection.starttls(ssl_context=context)
         except ssl.SSLCertVerificationError as exc:
             raise ConnectionError(
-                f"the certificate of {server} is not trusted: {exc.verify_message}. For a private certificate authority, give ca_file="
+                f"the certificate of {server} is not trusted: {exc.verify_message}. For a private"
+                " certificate authority, give ca_file="
             ) from None
         except (imaplib.IMAP4.error, OSError) as exc:
-            raise ConnectionError(f"cannot open a TLS connection to {server}: {exc}. Check host, port and starttls") from None
+            raise ConnectionError(
+                f"cannot open a TLS connection to {server}: {exc}. Check host, port and starttls"
+            ) from None
         try:
             _login(connection, account, secret)
         except imaplib.IMAP4.error as exc:
@@ -274,7 +312,9 @@ def _login(connection: imaplib.IMAP4, account: Account, secret: str) -> None:
     elif (account.user + secret).isascii() and secret.isprintable():
         connection.login(_quote(account.user), secret)
     else:
-        raise imaplib.IMAP4.error("it does not offer AUTH=PLAIN, so the user and password have to be printable ASCII")
+        raise imaplib.IMAP4.error(
+            "it does not offer AUTH=PLAIN, so the user and password have to be printable ASCII"
+        )
 
 
 def _quote(text: str) -> str:
@@ -301,7 +341,9 @@ class _Folder:
         self._count = int(data[-1] or 0)
         validity = connection.response("UIDVALIDITY")[1][-1]
         if validity is None:
-            raise ValueError(f"the server reports no UIDVALIDITY for {name}, so its mails cannot be tracked")
+            raise ValueError(
+                f"the server reports no UIDVALIDITY for {name}, so its mails cannot be tracked"
+            )
         self.validity = int(validity)
 
     def last_uid(self) -> int:
@@ -313,14 +355,21 @@ class _Folder:
             # Each range starts at 1, because deletions renumber the mails between two commands.
             within = f"1:{end} " if end < self._count else ""
             # n:* matches the newest mail even if its UID is below n.
-            if uids := sorted(uid for uid in self._search(f"{within}UID {last + 1}:* UNDELETED") if uid > last):
+            if uids := sorted(
+                uid for uid in self._search(f"{within}UID {last + 1}:* UNDELETED") if uid > last
+            ):
                 return uids
         return []
 
     def summaries(self, uids: list[int]) -> dict[int, _Summary]:
         found = {}
-        for uid, (attributes, headers) in self._fetch(uids, f"RFC822.SIZE INTERNALDATE {_HEADERS}").items():
-            size, date = re.search(r"RFC822\.SIZE (\d+)", attributes), re.search(r'INTERNALDATE "([^"]*)"', attributes)
+        for uid, (attributes, headers) in self._fetch(
+            uids, f"RFC822.SIZE INTERNALDATE {_HEADERS}"
+        ).items():
+            size, date = (
+                re.search(r"RFC822\.SIZE (\d+)", attributes),
+                re.search(r'INTERNALDATE "([^"]*)"', attributes),
+            )
             if size and date:
                 received = _mime.parse_date(date[1].replace("-", " ", 2)) or _utc(int(time.time()))
                 found[uid] = _Summary(int(size[1]), received, headers or b"")
@@ -333,7 +382,9 @@ class _Folder:
         return body
 
     def _search(self, criteria: str) -> list[int]:
-        return [int(uid) for line in self._command("SEARCH", criteria) for uid in (line or b"").split()]
+        return [
+            int(uid) for line in self._command("SEARCH", criteria) for uid in (line or b"").split()
+        ]
 
     def _fetch(self, uids: list[int], items: str) -> dict[int, tuple[str, bytes | None]]:
         """Returns the attributes and the literal of each mail."""
@@ -341,7 +392,11 @@ class _Folder:
         # A response with a literal arrives as (text before it, literal), then the text after it.
         parts = iter(self._command("FETCH", ",".join(map(str, uids)), f"(UID {items})"))
         for part in parts:
-            text, literal = (part[0] + next(parts, b""), part[1]) if isinstance(part, tuple) else (part or b"", None)
+            text, literal = (
+                (part[0] + next(parts, b""), part[1])
+                if isinstance(part, tuple)
+                else (part or b"", None)
+            )
             attributes = text.decode("latin-1").upper()
             if uid := re.search(r"\bUID (\d+)", attributes):
                 # Servers may split a response, and send flag changes at any time.

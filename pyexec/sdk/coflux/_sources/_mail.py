@@ -60,26 +60,44 @@ def new_mail(
     expect: as for `new_files`.
     """
     if not isinstance(host, str) or not host or "/" in host or host.count(":") == 1:
-        raise ValueError(f'host is a name such as "imap.example.com", not {host!r}. The port goes into port=')
+        raise ValueError(
+            f'host is a name such as "imap.example.com", not {host!r}. The port goes into port='
+        )
     for option, value in (("user", user), ("folder", folder)):
         if not isinstance(value, str) or not value or min(value) < " ":
             raise ValueError(f"{option} must be a string without control characters, not {value!r}")
     if (password_secret is None) == (oauth_token is None):
         raise TypeError('new_mail() needs either password_secret="MAIL_PASSWORD" or oauth_token=')
-    if password_secret is not None and not (isinstance(password_secret, str) and password_secret.isidentifier()):
+    if password_secret is not None and not (
+        isinstance(password_secret, str) and password_secret.isidentifier()
+    ):
         # The value may be the password itself, so the message does not repeat it.
-        raise ValueError('password_secret is the name of a secret, such as "MAIL_PASSWORD", not the password')
+        raise ValueError(
+            'password_secret is the name of a secret, such as "MAIL_PASSWORD", not the password'
+        )
     if oauth_token is not None and not callable(oauth_token):
         raise TypeError("oauth_token is a function that returns a token, because tokens expire")
     ca_path = None if ca_file is None else os.path.expanduser(ca_file)
     if ca_path is not None and not os.path.isabs(ca_path):
-        raise ValueError(f"ca_file has to be an absolute path. Beside the module, it is Path(__file__).parent / {ca_path!r}")
+        raise ValueError(
+            "ca_file has to be an absolute path. Beside the module, it is Path(__file__).parent /"
+            f" {ca_path!r}"
+        )
     if not isinstance(max_size, int) or max_size < 1:
         raise ValueError(f"max_size is a number of bytes, such as 50_000_000, not {max_size!r}")
     account = Account(
-        host, port or (143 if starttls else 993), starttls, ca_path, user, password_secret, oauth_token,
-        folder, max_size, existing, milliseconds("timeout", timeout) / 1000,
-    )  # fmt: skip
+        host,
+        port or (143 if starttls else 993),
+        starttls,
+        ca_path,
+        user,
+        password_secret,
+        oauth_token,
+        folder,
+        max_size,
+        existing,
+        milliseconds("timeout", timeout) / 1000,
+    )
 
     def poll(state: dict[str, Any]) -> list[Any]:
         from coflux._sources import _imap
@@ -88,4 +106,13 @@ def new_mail(
 
     poll.__name__ = f"new_mail({user}, {folder})"
     needed = list(dict.fromkeys(secret_names(secrets) + secret_names(password_secret or ())))
-    return trigger(poll, every=every, timeout=timeout, batch=batch, requires=requires, secrets=needed, name=name, expect=expect)
+    return trigger(
+        poll,
+        every=every,
+        timeout=timeout,
+        batch=batch,
+        requires=requires,
+        secrets=needed,
+        name=name,
+        expect=expect,
+    )

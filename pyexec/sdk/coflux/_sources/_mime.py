@@ -33,7 +33,11 @@ _MAX_HEADER, MAX_SECONDS = 4_000, 15
 _MAX_NAME_BYTES = 200
 
 # Signatures, and the resource forks that macOS sends beside a file.
-_METADATA = ("application/pkcs7-signature", "application/x-pkcs7-signature", "application/applefile")
+_METADATA = (
+    "application/pkcs7-signature",
+    "application/x-pkcs7-signature",
+    "application/applefile",
+)
 _ENCRYPTED = ("multipart/encrypted", "application/pkcs7-mime", "application/x-pkcs7-mime")
 
 _DAMAGE = {
@@ -85,8 +89,13 @@ def parse(raw: bytes, received: datetime.datetime) -> Mail:
     attachment_names: set[str] = set()
     image_names: set[str] = set()
     for part, content in parts.files:
-        displayed = part.get_content_maintype() == "image" and part.get("Content-ID", "").strip(" <>") in parts.displayed
-        files, taken = (mail.inline_images, image_names) if displayed else (mail.attachments, attachment_names)
+        displayed = (
+            part.get_content_maintype() == "image"
+            and part.get("Content-ID", "").strip(" <>") in parts.displayed
+        )
+        files, taken = (
+            (mail.inline_images, image_names) if displayed else (mail.attachments, attachment_names)
+        )
         files.append(_write(_file_name(part, taken), content))
     return mail
 
@@ -100,7 +109,10 @@ class _Parts:
         self.displayed: set[str] = set()  # the Content-IDs that the HTML refers to
         self.truncated = False
         self._count = itertools.count(1)
-        options: dict[str, Any] = {"message_factory": self._new_part, "deadline": time.process_time() + MAX_SECONDS}
+        options: dict[str, Any] = {
+            "message_factory": self._new_part,
+            "deadline": time.process_time() + MAX_SECONDS,
+        }
         self._policy = _Policy(**options)
 
     def parse(self, raw: bytes) -> Any:
@@ -120,7 +132,10 @@ class _Parts:
             raise ValueError("it is encrypted or has an opaque signature")
         if kind.startswith("multipart/"):
             _check(part)
-            self.truncated |= any(isinstance(defect, email.errors.CloseBoundaryNotFoundDefect) for defect in part.defects)
+            self.truncated |= any(
+                isinstance(defect, email.errors.CloseBoundaryNotFoundDefect)
+                for defect in part.defects
+            )
             children = part.get_payload()
             for child in children[:1] if kind == "multipart/signed" else children:
                 self.collect(child, forwarded)
@@ -138,7 +153,9 @@ class _Parts:
         elif kind in self.bodies and not name and part.get_content_disposition() != "attachment":
             text = _decode(part)
             if kind == "text/html":
-                self.displayed.update(map(urllib.parse.unquote, re.findall(r"""(?i)\bcid:([^\s"'>)]+)""", text)))
+                self.displayed.update(
+                    map(urllib.parse.unquote, re.findall(r"""(?i)\bcid:([^\s"'>)]+)""", text))
+                )
             if not forwarded:
                 self.bodies[kind].append(text)
         else:
@@ -170,9 +187,14 @@ def _decode(part: Any) -> str:
 
 
 def _clean(text: str) -> str:
-    """Decodes the raw UTF-8 that the email package keeps as surrogates, and replaces invalid bytes.
+    """Decodes the raw UTF-8 that the email package keeps as surrogates, and replaces
+    invalid bytes.
     """
-    return re.sub("[\ud800-\udc7f\udd00-\udfff]", "\ufffd", text).encode("utf-8", "surrogateescape").decode("utf-8", "replace")
+    return (
+        re.sub("[\ud800-\udc7f\udd00-\udfff]", "\ufffd", text)
+        .encode("utf-8", "surrogateescape")
+        .decode("utf-8", "replace")
+    )
 
 
 def _addresses(message: Any, name: str) -> list[tuple[str, str]]:
@@ -189,18 +211,27 @@ def parse_date(text: str) -> datetime.datetime | None:
 
 
 def raw_headers(block: bytes) -> dict[str, bytes]:
-    """Returns the headers by lowercase name, without whitespace that servers may fold differently.
+    """Returns the headers by lowercase name, without whitespace that servers may fold
+    differently.
     """
     lines = re.sub(rb"\r?\n[ \t]", b" ", block).splitlines()
     pairs = (line.partition(b":") for line in lines)
-    return {name.decode("latin-1").lower(): b" ".join(value.split()) for name, _, value in pairs if value.strip()}
+    return {
+        name.decode("latin-1").lower(): b" ".join(value.split())
+        for name, _, value in pairs
+        if value.strip()
+    }
 
 
 def describe(headers: bytes) -> str:
     """Returns the subject and sender for a message that helps to find the mail."""
     found = raw_headers(headers)
     subject, sender = (
-        _clean(_Policy().header_fetch_parse("Subject", found.get(name, b"").decode("ascii", "surrogateescape")))[:100]
+        _clean(
+            _Policy().header_fetch_parse(
+                "Subject", found.get(name, b"").decode("ascii", "surrogateescape")
+            )
+        )[:100]
         for name in ("subject", "from")
     )
     return f"{subject!r} from {sender!r}"
@@ -210,7 +241,9 @@ def _file_name(part: Any, taken: set[str]) -> str:
     """Returns a name that stays in its directory, is no option or hidden file, and is not taken."""
     name = unicodedata.normalize("NFC", _clean(part.get_filename() or ""))
     name = re.split(r"[/\\]", name)[-1]
-    name = "".join(char for char in name if unicodedata.category(char) not in ("Cc", "Cf", "Zl", "Zp"))
+    name = "".join(
+        char for char in name if unicodedata.category(char) not in ("Cc", "Cf", "Zl", "Zp")
+    )
     stem, suffix = os.path.splitext(re.sub(r'[<>:"|?*]', "_", name).rstrip(". ").lstrip(". -"))
     if len(suffix.encode()) > 20:
         stem, suffix = stem + suffix, ""
