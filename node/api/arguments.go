@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/definition"
 )
 
-// bindSubmission returns the arguments in the order of the workflow's parameters. Those that do not fit are refused before there is a run. A definition
-// of the local replica may be an old one, so a refusal needs the newest.
+// bindSubmission returns the validated arguments in the order of the workflow's parameters. The
+// local replica may have an old definition, so it rereads with a quorum before it refuses.
 func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Argument, error) {
 	for _, stale := range []bool{!sub.renewed, false} {
 		reading, err := s.State.Read(ctx, stale)

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// mux builds one entry per path, so that a wrong method is told from a wrong path.
+// mux registers one handler per path, to distinguish a wrong method from a wrong path.
 func (s *Server) mux() http.Handler {
 	byPath := map[string]map[string]handler{}
 	for _, r := range routes {
@@ -34,7 +34,7 @@ func (s *Server) mux() http.Handler {
 	return mux
 }
 
-// permitted is the handler of a route for those who may use it.
+// permitted wraps the handler of a route with its permission check.
 func permitted(to route) handler {
 	if to.needs.role == "" {
 		panic("the route " + to.path + " does not say who may use it") // a bug, met by every test
@@ -90,7 +90,7 @@ func (s *Server) serve(h handler) http.Handler {
 	})
 }
 
-// refuse answers with an error. What is internal goes to the log, as the client is not told.
+// refuse writes an error reply. Internal errors are logged, because the reply hides their cause.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	e := asError(err)
 	noteOf(r).refused(e.Code)

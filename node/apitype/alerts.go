@@ -1,6 +1,6 @@
 package apitype
 
-// Alert is a rule that says where notices go when something goes wrong.
+// Alert is a rule for sending notifications when something goes wrong.
 type Alert struct {
 	// WorkspaceID is null for an alert of all workspaces.
 	WorkspaceID *string  `json:"workspaceId"`
@@ -16,7 +16,7 @@ type Alert struct {
 	Trouble *string `json:"trouble"`
 }
 
-// Tested is what became of a test.
+// Tested is the outcome of a test notification.
 type Tested struct {
 	Delivered bool `json:"delivered"` // the address has taken it
 	// Trouble is why it was not delivered, null if that is not known yet.

@@ -13,7 +13,7 @@ type AuditEntry struct {
 	About   map[string]string `json:"about,omitempty"` // for example runId, workspaceId, module, requestId
 }
 
-// Audit is what the nodes have noted, the oldest first. Missing are nodes that did not answer.
+// Audit is a page of the audit log, oldest first.
 type Audit struct {
 	Entries []AuditEntry `json:"entries"` // the oldest first
 	Missing []string     `json:"missing"` // names of nodes that did not answer

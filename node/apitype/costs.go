@@ -8,7 +8,7 @@ import (
 	"unicode"
 )
 
-// Usage is what an execution has used, with all processes that it has started. Sizes are bytes.
+// Usage is the resource usage of an execution and its child processes. Sizes are bytes.
 type Usage struct {
 	CPUMs        float64 `json:"cpuMs"` // processor time
 	ReadBytes    int64   `json:"readBytes"`
@@ -22,7 +22,7 @@ type Usage struct {
 	OutOfMemory bool `json:"outOfMemory,omitempty"`
 }
 
-// Costs say what the finished attempts of some runs have used.
+// Costs is the resource usage of the finished attempts of some runs.
 type Costs struct {
 	By    string `json:"by"`
 	Since int64  `json:"since"` // the runs were started from then on, ms
@@ -32,7 +32,7 @@ type Costs struct {
 	Total Cost   `json:"total"`
 }
 
-// Cost is what one workflow, task, person, label or node has used. Sizes are bytes.
+// Cost is the resource usage of one workflow, task, person, label or node. Sizes are bytes.
 type Cost struct {
 	Name        string `json:"name"` // empty for runs without a person or label
 	Runs        int    `json:"runs"`
@@ -56,7 +56,8 @@ type Cost struct {
 	MemoryOverTime []int64 `json:"memoryOverTime"`
 }
 
-// WriteCSV writes the rows for a spreadsheet. All figures are whole numbers, because spreadsheets differ in their decimal sign.
+// WriteCSV writes the rows as CSV. All numbers are integers, because decimal separators differ by
+// locale.
 func (c Costs) WriteCSV(w io.Writer) error {
 	lines := [][]string{{cell(c.By), "runs", "attempts", "out_of_memory", "processor_ms", "processor_ms_median", "processor_trend_percent", "memory_bytes_median",
 		"memory_bytes_highest", "memory_exact", "memory_trend_percent", "memory_mib_seconds", "read_bytes", "written_bytes"}}
@@ -77,7 +78,8 @@ func (c Costs) WriteCSV(w io.Writer) error {
 	return csv.NewWriter(w).WriteAll(lines)
 }
 
-// cell keeps a text from being taken for a formula, a number or a date. Spreadsheets that split lines at semicolons or tabs would begin a cell after those, too.
+// cell escapes a string so that spreadsheets do not read it as a formula, number or date. Some also
+// start a cell after a semicolon or tab.
 func cell(text string) string {
 	var b strings.Builder
 	begins := true

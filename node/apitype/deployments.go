@@ -39,7 +39,7 @@ type DeploymentVersion struct {
 	Repair      bool            `json:"repair,omitempty"` // it was made by 'coflux fix'
 }
 
-// DeploymentCode is what nodes import of a deployment.
+// DeploymentCode identifies the code of a deployment that nodes import.
 type DeploymentCode struct {
 	Deployment, Bundle string
 	Imports            []string
@@ -47,7 +47,8 @@ type DeploymentCode struct {
 	Environment []byte
 }
 
-// DeploymentHost is a node that serves what is deployed. Trouble is why it cannot import the code that was asked for, "" for nothing known.
+// DeploymentHost is a node that serves deployments. Trouble is the error from importing the
+// requested code, if any.
 type DeploymentHost struct{ ID, Name, Trouble string }
 
 // DeployRequest is the body of POST /api/deploy.

@@ -9,7 +9,7 @@ type Desk struct {
 	Runs      []DeskRun      `json:"runs"` // the newest first
 }
 
-// DeskWorkflow is what the form of a workflow is made of.
+// DeskWorkflow describes the form of a workflow.
 type DeskWorkflow struct {
 	WorkspaceID string      `json:"workspaceId"`
 	Workspace   string      `json:"workspace"` // its name
@@ -19,7 +19,7 @@ type DeskWorkflow struct {
 	Parameters  []Parameter `json:"parameters"`
 }
 
-// DeskRun is how a run of the desk stands.
+// DeskRun is the status of a run that was started at the desk.
 type DeskRun struct {
 	RunID       string `json:"runId"`
 	WorkspaceID string `json:"workspaceId"`
@@ -30,7 +30,7 @@ type DeskRun struct {
 	Arguments   string `json:"arguments"` // in short
 }
 
-// DeskResult is a run of the desk with what went in and what came out.
+// DeskResult is a DeskRun with its arguments and result.
 type DeskResult struct {
 	DeskRun
 	Given      []DeskValue `json:"given"`
@@ -51,7 +51,7 @@ type DeskValue struct {
 	References []DeskFiles     `json:"references"`     // what the data names by {"type":"ref","index":...}
 }
 
-// DeskFiles are the files of an asset; none for what is no file.
+// DeskFiles lists the files of an asset. It is empty for other references.
 type DeskFiles struct {
 	Files []DeskFile `json:"files"`
 	More  int        `json:"more,omitempty"` // how many are not listed

@@ -1,6 +1,6 @@
 package apitype
 
-// Error refuses a request. Code is stable, Message is one sentence, Hint says what to do.
+// Error is a refused request. Code is stable, Message is one sentence, and Hint says what to do.
 type Error struct {
 	Code    string `json:"error"`             // one of the codes below, for programs
 	Message string `json:"message"`           // one sentence for people
@@ -37,7 +37,7 @@ const (
 	CodeRunFailed = "run_failed"
 )
 
-// NoQuorum answers what needs a majority of the voters while none can be reached.
+// NoQuorum returns the error for a request that needs a quorum while there is none.
 func NoQuorum() *Error {
 	return &Error{Code: CodeNoQuorum, Message: "no majority of the voting nodes can be reached from this node",
 		Hint: "reads can be answered from this node's own copy with ?consistency=stale"}

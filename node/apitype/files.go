@@ -8,7 +8,7 @@ import (
 // FileTitle is the title that the Python package gives to the schema of a File.
 const FileTitle = "a file"
 
-// File is an uploaded file. As it is, it is the argument for a parameter that is annotated with File.
+// File is an uploaded file, and also the argument for a parameter that is annotated with File.
 type File struct {
 	Asset string `json:"asset"` // the id of the asset that has the file
 }

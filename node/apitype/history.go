@@ -1,7 +1,7 @@
 package apitype
 
-// Keep is what is kept of finished runs: until so many milliseconds after the end; of each workspace at most so many runs, and so
-// many bytes of packs.
+// Keep is the retention policy for finished runs: a maximum age, and a maximum number and size per
+// workspace.
 type Keep struct {
 	KeepMs    int64 `json:"keepMs"`
 	KeepRuns  int64 `json:"keepRuns"`
@@ -32,7 +32,7 @@ type WorkspaceRecord struct {
 	Workflows map[string]*WorkflowKeep `json:"workflows"`
 }
 
-// WorkflowKeep are the bounds of one workflow.
+// WorkflowKeep is the retention policy of one workflow.
 type WorkflowKeep struct {
 	KeepMs   *int64 `json:"keepMs"`   // null where the workspace's bound holds
 	KeepRuns *int64 `json:"keepRuns"` // likewise

@@ -11,7 +11,7 @@ type LogEntry struct {
 	Values      map[string]Value `json:"values"`
 }
 
-// LogPage is a page of entries; Cursor, when set, asks for what comes behind it.
+// LogPage is a page of log entries. Cursor, if set, requests the next page.
 type LogPage struct {
 	Logs   []LogEntry `json:"logs"`
 	Cursor *string    `json:"cursor"`

@@ -22,7 +22,7 @@ type MetricPoint struct {
 	At          float64 `json:"at"` // the place on the x axis: seconds since the start, unless the task says otherwise
 }
 
-// MetricPage is a page of points; Cursor, when set, asks for what comes behind it.
+// MetricPage is a page of points. Cursor, if set, requests the next page.
 type MetricPage struct {
 	Metrics []MetricPoint `json:"metrics"`
 	Cursor  *string       `json:"cursor"` // gives what comes behind, as the parameter after; null if there was nothing

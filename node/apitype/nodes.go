@@ -40,7 +40,7 @@ type Nodes struct {
 	Drains map[string]Drain `json:"drains,omitempty"`
 }
 
-// NameOf gives the name of the node with an id. Any other text is taken for a name.
+// NameOf returns the name of the node with the given id, or else its argument.
 func (n Nodes) NameOf(node string) string {
 	for _, one := range n.Nodes {
 		if one.ID == node {
@@ -50,7 +50,7 @@ func (n Nodes) NameOf(node string) string {
 	return node
 }
 
-// Drain says who keeps new work away from a node or worker, and how far that is.
+// Drain is the status of a drained node or worker.
 type Drain struct {
 	At int64  `json:"at"` // ms
 	By string `json:"by,omitempty"`
@@ -117,7 +117,8 @@ type Node struct {
 	Hidden bool `json:"hidden,omitempty"`
 }
 
-// ResourceUse is how much there is of a resource, and how much of it executions have for themselves. Memory is in bytes, and includes what they are expected to use.
+// ResourceUse is the capacity of a resource and the amount that executions have reserved. Memory is
+// in bytes, and includes expected usage.
 type ResourceUse struct {
 	Has  float64 `json:"has"`
 	Used float64 `json:"used"`
@@ -154,7 +155,7 @@ type JoinToken struct {
 	ExpiresAt int64  `json:"expiresAt"` // seconds
 }
 
-// Removal is how far the removal of a node is.
+// Removal is the progress of a node's removal.
 type Removal struct {
 	ID       string `json:"id"`
 	Name     string `json:"name"`
@@ -165,7 +166,7 @@ type Removal struct {
 	Standing string `json:"standing"`
 }
 
-// Discovery is what a node says of itself and of its client.
+// Discovery describes a node and the caller's access.
 type Discovery struct {
 	Version    string              `json:"version"`     // of the interface
 	APIVersion string              `json:"api_version"` // what the header X-API-Version has to say, if it is sent
@@ -195,7 +196,7 @@ func WithoutTargets(plain []string) string {
 	return "write @workflow or @task above its functions: " + strings.Join(names, ", ")
 }
 
-// Standing is how many more nodes the mesh may lose at once.
+// Standing is the fault tolerance of the mesh: how many more nodes it can lose at once.
 type Standing struct {
 	Survives int    `json:"survives"`
 	Text     string `json:"text"` // what the mesh does, and why: "survives the loss of any one node"

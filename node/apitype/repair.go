@@ -65,7 +65,7 @@ type FinishedCall struct {
 	Result    ExactValue   `json:"result"`
 }
 
-// ExactValue is a value with all that Python needs to make it again.
+// ExactValue is a value with everything that Python needs to reconstruct it.
 type ExactValue struct {
 	Value  json.RawMessage `json:"value"`            // as in the document of a run
 	Exact  string          `json:"exact,omitempty"`  // a pickle, base64

@@ -168,7 +168,7 @@ type RunSummary struct {
 	ExecutionID string `json:"executionId,omitempty"`
 }
 
-// RunPage is a page of runs, newest first; Cursor, when set, asks for the page behind it.
+// RunPage is a page of runs, newest first. Cursor, if set, requests the next page.
 type RunPage struct {
 	Runs   []RunSummary `json:"runs"`
 	Cursor *string      `json:"cursor"` // of the next page; null if this is the last
@@ -223,7 +223,7 @@ type Why struct {
 	Causes []Cause `json:"causes"`
 }
 
-// Cause is one thing that holds it up.
+// Cause is one reason why a run or step is waiting.
 type Cause struct {
 	// Kind is quorum, queued, slot, time, question or running.
 	Kind string `json:"kind"`

@@ -40,7 +40,7 @@ type Schedule struct {
 	Each *Each `json:"each,omitempty"`
 }
 
-// Each is how far a backfill is.
+// Each is the progress of a backfill.
 type Each struct {
 	Argument string            `json:"argument"` // the name of the one that gets the values
 	Total    int               `json:"total"`    // values
@@ -50,7 +50,7 @@ type Each struct {
 	Failed   []json.RawMessage `json:"failed"` // values of which the run has failed
 }
 
-// StrandedRun is a run that cannot go on.
+// StrandedRun is a run that no node can execute.
 type StrandedRun struct {
 	RunID  string `json:"runId"`
 	Reason string `json:"reason"` // what no node has, a sentence

@@ -1,6 +1,6 @@
 package apitype
 
-// Secret is an entry of a workspace's secrets. Values are never told.
+// Secret is an entry in the list of a workspace's secrets. It never has the value.
 type Secret struct {
 	// WorkspaceID is where it was set: this workspace, or the nearest that it inherits from.
 	WorkspaceID string  `json:"workspaceId"`
@@ -10,7 +10,7 @@ type Secret struct {
 	Locked bool `json:"locked,omitempty"`
 }
 
-// Rotated tells that the mesh has a new secret.
+// Rotated is the reply to a rotation of the mesh secret.
 type Rotated struct {
 	// AdminToken replaces the first token of the mesh, which ended with the old secret. It is empty if the mesh had none.
 	AdminToken string `json:"adminToken,omitempty"`

@@ -1,6 +1,6 @@
 package apitype
 
-// StreamFacts say how a stream stands.
+// StreamFacts is the status of a stream.
 type StreamFacts struct {
 	// State is open; paused, while its task is suspended; or why it has ended: complete, errored, cancelled, abandoned, crashed, timeout or
 	// recurred.
@@ -8,7 +8,7 @@ type StreamFacts struct {
 	Length int64  `json:"length"` // how many items it has
 }
 
-// StreamPage has items of a stream that follow each other.
+// StreamPage is a range of consecutive items of a stream.
 type StreamPage struct {
 	Items []struct {
 		Value *Value `json:"value"`

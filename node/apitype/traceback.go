@@ -9,7 +9,8 @@ import (
 // Traceback is the error as Python prints it.
 func (f *Failure) Traceback() string { return f.traceback(false) }
 
-// Folded is the traceback with one line in the place of each series of calls inside libraries. Its last call stays, because that one has raised the error.
+// Folded returns the traceback with each sequence of library frames collapsed to one line. It keeps
+// the last frame of a sequence, which raised the error.
 func (f *Failure) Folded() string { return f.traceback(true) }
 
 func (f *Failure) traceback(fold bool) string {

@@ -57,7 +57,7 @@ type Source struct {
 	FreeDay      string              `json:"freeDay,omitempty"`   // likewise
 }
 
-// Look is how one look of a trigger went.
+// Look is the result of one trigger poll.
 type Look struct {
 	At    int64  `json:"at"`
 	Node  string `json:"node,omitempty"`

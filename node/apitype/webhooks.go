@@ -1,6 +1,6 @@
 package apitype
 
-// Webhook is an address at which a request starts a workflow.
+// Webhook is an endpoint at which a request starts a workflow.
 type Webhook struct {
 	Name   string `json:"name"`
 	Path   string `json:"path"` // behind the address of any node

@@ -48,7 +48,7 @@ type Defer struct {
 	Params json.RawMessage `json:"params"`
 }
 
-// Limits are what each process of an execution may use; 0 = no bound.
+// Limits are the resource limits of each process of an execution. 0 means no limit.
 type Limits struct {
 	Memory int64 `json:"memory,omitempty"` // bytes
 	CPU    int64 `json:"cpu,omitempty"`    // seconds of processor time
@@ -110,7 +110,7 @@ type LatestRun struct {
 	WaitedMs    int64  `json:"waitedMs,omitempty"` // as in the list of runs
 }
 
-// MissingWorkflow is what the nodes of a workspace know of a workflow that is not registered.
+// MissingWorkflow is what the nodes of a workspace know about an unregistered workflow.
 type MissingWorkflow struct {
 	Importing string // who still imports its module, or is about to register what it found there
 	Plain     bool   // it is a function without a decorator

@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// maxDepth is how deeply arguments from outside may be nested: each object becomes two levels, and Python reads them
-// recursively.
+// maxDepth is the nesting limit of arguments. Each object becomes two levels, and Python decodes
+// them recursively.
 const maxDepth = 128
 
 var (
@@ -21,9 +21,9 @@ var (
 	errTooDeep = errors.New("nested too deeply")
 )
 
-// FromJSON turns JSON text from outside into the form that executors speak: every object becomes
-// {"type":"dict","items":[k,v,...]} with its keys in the given order, of equal keys the last value. The text of numbers and
-// strings stays as it is.
+// FromJSON converts a client's JSON to the form that executors read. Every object becomes
+// {"type":"dict","items":[k,v,...]}, in the given order; the last duplicate key wins. Numbers and
+// strings are copied byte for byte.
 func FromJSON(text []byte) (Argument, error) {
 	if !json.Valid(text) {
 		return Argument{}, errNotJSON
@@ -74,7 +74,7 @@ type wrapper struct {
 	references []state.Reference
 }
 
-// next gives the next character that is no space.
+// next returns the next non-space character.
 func (w *wrapper) next() byte {
 	for strings.IndexByte(" \t\r\n", w.in[w.at]) >= 0 {
 		w.at++
@@ -82,7 +82,7 @@ func (w *wrapper) next() byte {
 	return w.in[w.at]
 }
 
-// take gives the next character that is no space and steps over it.
+// take consumes and returns the next non-space character.
 func (w *wrapper) take() byte {
 	c := w.next()
 	w.at++
@@ -137,7 +137,7 @@ func (w *wrapper) array(out *bytes.Buffer, depth int) error {
 	return nil
 }
 
-// member is one pair of an object; name is the key as it compares, key as it is written.
+// member is a member of an object. name is its decoded key, and key is the literal.
 type member struct {
 	name       string
 	key, value []byte

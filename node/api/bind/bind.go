@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// ApplyLimits makes the limits in annotations refuse arguments. They do so only at the desk and for webhooks.
+// ApplyLimits enables the constraints in annotations. They apply only at the desk and to webhooks.
 func ApplyLimits(parameters []apitype.Parameter) {
 	for i := range parameters {
 		parameters[i].Schema = schema.Limited(parameters[i].Schema)
@@ -117,7 +117,7 @@ func tooMany(target string, takes, given int) string {
 	return fmt.Sprintf("%s takes %d arguments, and %d were given", target, takes, given)
 }
 
-// parseTyped is the argument that was typed on a command line for a parameter.
+// parseTyped converts a string from a command line according to the parameter's type.
 func parseTyped(p apitype.Parameter, typed string) (Argument, error) {
 	annotation := ""
 	if p.Annotation != nil {
@@ -130,10 +130,10 @@ func parseTyped(p apitype.Parameter, typed string) (Argument, error) {
 	return FromJSON([]byte(text))
 }
 
-// constants of JSON in Python.
+// constants maps JSON literals to Python's.
 var constants = map[string]string{"null": "None", "true": "True", "false": "False"}
 
-// Signature shows a workflow as Python would.
+// Signature formats the signature of a workflow in Python syntax.
 func Signature(target string, parameters []apitype.Parameter) string {
 	var list []string
 	for _, p := range parameters {

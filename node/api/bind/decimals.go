@@ -33,7 +33,7 @@ func (s schemaNode) takesAsDecimal(number string) bool {
 	return decimal(s) || strings.ContainsAny(number, ".eE") && slices.ContainsFunc(s.AnyOf, decimal) && !slices.ContainsFunc(s.AnyOf, other)
 }
 
-// decimalQuoter copies JSON text.
+// decimalQuoter copies JSON, and quotes the numbers that become a Decimal.
 type decimalQuoter struct {
 	in        *json.Decoder
 	text, out []byte

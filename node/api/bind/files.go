@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// withFiles makes references of the files in the argument of a parameter that takes some.
+// withFiles replaces the files in an argument with references, if the parameter accepts files.
 func withFiles(p apitype.Parameter, a Argument) (Argument, error) {
 	if a.given == nil || !p.TakesFiles() {
 		return a, nil
@@ -20,7 +20,7 @@ func withFiles(p apitype.Parameter, a Argument) (Argument, error) {
 	return Argument{given: a.given, Text: out.Bytes(), Extra: state.Value{References: w.references}}, err
 }
 
-// file writes a reference in place of an object that is a client.File, and tells whether it is one.
+// file writes a reference in place of an object that is an apitype.File, and tells whether it is one.
 func (w *wrapper) file(out *bytes.Buffer, members []member) bool {
 	var id string
 	if !w.files || len(members) != 1 || members[0].name != "asset" || json.Unmarshal(members[0].value, &id) != nil {

@@ -58,7 +58,8 @@ func Parse(b *fields.Object, field string, given []string) Argument {
 	return a
 }
 
-// FromForm is the argument for a field of a form. A form has a list as one field for each item, so a list of one item looks like any other field.
+// FromForm returns the argument for a form field. Forms repeat a field for each item of a list, so
+// only the parameter's type distinguishes a list of one item from a scalar.
 func FromForm(p apitype.Parameter, values []string) (Argument, error) {
 	var takes struct {
 		Type  any

@@ -34,10 +34,10 @@ type pythonReference struct {
 	Metadata    json.RawMessage `json:"metadata"`
 }
 
-// maxMetadata bounds, in bytes, each thing that is said about a value beside its JSON.
+// maxMetadata is the size limit of each part of a value other than its JSON, in bytes.
 const maxMetadata = 4 << 10
 
-// FromPython reads the text of a givenValue.
+// FromPython decodes a value as the Python client encodes it, and reports whether it is valid.
 func FromPython(text string) (Argument, bool) {
 	var in pythonValue
 	if json.Unmarshal([]byte(text), &in) != nil || (in.Data == nil) == (in.Key == "") || in.Key != "" && blob.CheckKey(in.Key) != nil ||

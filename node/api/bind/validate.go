@@ -14,8 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// validateArgument says what is wrong with the argument of a parameter, as in `x of f has to be true or false, not "no"`; "" if it fits. Arguments from
-// Python are not checked, as Python does not check them either.
+// validateArgument returns the problem with an argument, such as `x of f has to be true or false,
+// not "no"`, or "" if it is valid. Arguments from Python are not validated, as in a Python call.
 func validateArgument(target string, p apitype.Parameter, given []byte) (string, error) {
 	if len(p.Schema) == 0 || given == nil {
 		return "", nil
@@ -59,12 +59,12 @@ func validateArgument(target string, p apitype.Parameter, given []byte) (string,
 	return fmt.Sprintf("%s has to be %s, not %s", where, at.expected.describe(), shown), nil
 }
 
-// BusyError refuses a request that could not be checked for now.
+// BusyError returns the refusal for a request that cannot be validated now because of load.
 func BusyError(err error) *apitype.Error {
 	return &apitype.Error{Code: scheduler.CodeOverloaded, Message: err.Error(), Hint: "try again in a second, or ask another node"}
 }
 
-// schemaNode is what is read of a schema to describe it. The Python package writes schemas with these keywords.
+// schemaNode has the JSON Schema keywords that the Python package writes.
 type schemaNode struct {
 	Title  string            `json:"title"`
 	Type   any               `json:"type"`
@@ -89,14 +89,14 @@ type schemaNode struct {
 	MostItems   json.Number `json:"maxItems"`
 }
 
-// location is a place in an argument, written as in Python, with what it has to be and what was given.
+// location is a path within an argument, in Python syntax, with its schema and its value.
 type location struct {
 	path     string
 	expected schemaNode
 	given    json.RawMessage
 }
 
-// withoutNull is the part of the schema that is not about null.
+// withoutNull returns the only non-null alternative of a schema, or else the schema itself.
 func (s schemaNode) withoutNull() schemaNode {
 	others := slices.DeleteFunc(slices.Clone(s.AnyOf), func(each schemaNode) bool { return each.Type == "null" })
 	if len(others) == 1 {
@@ -124,7 +124,7 @@ func (s schemaNode) item(i int) (item schemaNode) {
 	return item
 }
 
-// within follows the way to an inner place. It is not found where the schema has several alternatives.
+// within descends along a path. It fails where the schema has several alternatives.
 func (p location) within(steps []string) (location, bool) {
 	for _, step := range steps {
 		s := p.expected.withoutNull()

@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Limits of a definition.
+// Limits are the resource limits of each process of an execution. 0 means no limit.
 const (
 	maxParameters  = 20
 	maxWaitFor     = 20

@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// ParseManifests reads module -> name -> definition.
+// ParseManifests decodes and validates definitions by module and name, and records the first
+// problem in b.
 func ParseManifests(b *fields.Object, field string) (out []scheduler.ModuleManifest) {
 	var given map[string]map[string]json.RawMessage
 	b.Field(field, &given)

@@ -21,7 +21,8 @@ func ParseOptions(b *fields.Object, req *apitype.SubmitWorkflowRequest) state.Op
 	return o
 }
 
-// newOptions gives the options in a definition, without its tags, as the scheduler reads them. It notes in b what is wrong with them.
+// newOptions converts the options of a definition, except for its tags, and records their problems
+// in b.
 func newOptions(b *fields.Object, d apitype.Definition) state.Options {
 	return state.Options{
 		Delay: b.CheckMillis("delay", d.Delay), Timeout: b.CheckMillis("timeout", d.Timeout), Lease: b.CheckMillis("lease", d.Lease),
@@ -43,7 +44,7 @@ func newRetryOptions(b *fields.Object, r *apitype.Retries) *state.Retries {
 	return &state.Retries{Limit: r.Limit, BackoffMin: b.CheckMillis("retries.backoffMin", r.BackoffMin), BackoffMax: b.CheckMillis("retries.backoffMax", r.BackoffMax)}
 }
 
-// newDeferOptions say by which arguments later submissions take the place of this one, if at all.
+// newDeferOptions returns the arguments by which later submissions replace this one, or nil.
 func newDeferOptions(b *fields.Object, d *apitype.Defer) *state.Params {
 	if d == nil || string(d.Params) == "false" {
 		return nil

@@ -40,7 +40,8 @@ func ParsePlan(b *fields.Object, o apitype.ScheduleOptions) (p state.Plan, given
 	return p, slices.Compact(given)
 }
 
-// parseSchedule reads the schedule in the definition of a workflow, nil for none, and says in a sentence what is wrong with it.
+// parseSchedule decodes and validates the schedule of a definition. It returns nil if there is
+// none.
 func parseSchedule(text json.RawMessage) (*state.Plan, error) {
 	if len(text) == 0 || string(text) == "null" {
 		return nil, nil

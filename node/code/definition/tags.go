@@ -19,7 +19,7 @@ func parseTags(b *fields.Object, given map[string]apitype.TagValues) state.Tags 
 	return checkTags(b, "requires", tags)
 }
 
-// checkTags gives tags, nil for none, and notes what is wrong with them.
+// checkTags returns tags, or nil if there are none, and records their problems in b.
 func checkTags(b *fields.Object, field string, tags state.Tags) state.Tags {
 	if len(tags) == 0 {
 		return nil

@@ -16,7 +16,7 @@ import (
 // maxWatched is how many patterns or workflows a trigger may name.
 const maxWatched = 100
 
-// ParseSource reads the trigger in the definition of a workflow, nil for none, and says in a sentence what is wrong with it.
+// ParseSource decodes and validates the trigger of a definition. It returns nil if there is none.
 func ParseSource(text json.RawMessage) (*state.Source, error) {
 	if len(text) == 0 || string(text) == "null" {
 		return nil, nil
