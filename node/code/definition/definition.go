@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Limits are the resource limits of each process of an execution. 0 means no limit.
+// Limits of a definition.
 const (
 	maxParameters  = 20
 	maxWaitFor     = 20
