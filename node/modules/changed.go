@@ -69,7 +69,7 @@ func stateOf(file string) string {
 func (mods *Modules) refresh(ctx context.Context, module string) {
 	ctx, cancel := context.WithTimeout(ctx, importPatience)
 	defer cancel()
-	before, done := mods.known(), make(chan struct{})
+	before, began, done := mods.known(), time.Now(), make(chan struct{})
 	go func() {
 		defer close(done)
 		_ = mods.Pool.Refresh(ctx)
@@ -81,7 +81,9 @@ func (mods *Modules) refresh(ctx context.Context, module string) {
 		case <-done:
 			imported = true
 		case <-look.C:
-			imported = mods.known() != before && (mods.Pool.Outdated(module) == "" || mods.trouble(module) != "")
+			// A declaration may be for another module or from an earlier refresh, and have the old error.
+			current := mods.Pool.Serves(module) && mods.Pool.Outdated(module) == ""
+			imported = mods.known() != before && (current || mods.trouble(module) != "" && time.Since(began) > time.Second)
 		}
 	}
 	select {
