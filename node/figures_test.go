@@ -67,7 +67,7 @@ func checkDocument(t *testing.T, families map[string]*dto.MetricFamily) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("docs/metrics.md: -want +got:\n%s", diff)
 	}
-	alerts, err := os.ReadFile("monitor/alerts.yml")
+	alerts, err := os.ReadFile("telemetry/prom/alerts.yml")
 	if err != nil {
 		t.Fatal(err)
 	}
