@@ -128,7 +128,7 @@ func TestIMAPExampleVerifiesServer(t *testing.T) {
 
 // tlsCall matches the calls of Python's mail and FTP clients that start TLS. Unlike http.client,
 // they verify neither the certificate nor the host name unless they are given a context.
-var tlsCall = regexp.MustCompile(`\b(IMAP4_SSL|POP3_SSL|SMTP_SSL|FTP_TLS|starttls|stls|_create_unverified_context)\(.*`)
+var tlsCall = regexp.MustCompile(`\b(IMAP4_SSL|POP3_SSL|SMTP_SSL|FTP_TLS|starttls|stls|_create_unverified_context)\(\s*.*`)
 
 // TestPythonTLSCallsPassContext covers the code that users copy or run.
 func TestPythonTLSCallsPassContext(t *testing.T) {
